@@ -46,9 +46,9 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 	m.replaced = func(winner, loser *Entry) bool { return s.isReplaced(Record{self.ID, winner}, Record{self.ID, loser}) }
 	var recovered Recovered
 	keys := m.differences()
-	// Sources must not be the reason why a merge exceeds the quota.
+	// Sources and first clocks must not be the reason why a merge exceeds the quota.
 	spare := int64(p.limit.Bytes) - int64(p.held.digestOrZero().Bytes+theirs.digest.Bytes)
-	sourcesFit := int64(len(keys))*origin.MaxSourceSize <= spare
+	m.marksFit = int64(len(keys))*origin.MaxSourceSize <= spare
 	for _, key := range keys {
 		ours := p.held.get(key)
 		e := m.ownEntry(key)
@@ -56,7 +56,7 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 			e = m.entry(key)
 		}
 		if m.guarded && Shared(s.cfg.Domain.Topic, key) {
-			m.nameSource(&e, sourcesFit)
+			m.nameSource(&e)
 		}
 		recovered.note(ours, &e)
 		// Every entry in which the two differ gets the new version, so that a delta from either leads to the merged state.
@@ -91,6 +91,7 @@ type threeWay struct {
 	ourDrops     Version
 	started, now uint64 // unix ms
 	guarded      bool   // the State has a Guard
+	marksFit     bool   // the quota has room for a source or a first clock in each merged entry
 	// replaced is State.isReplaced.
 	replaced func(winner, loser *Entry) bool
 }
@@ -150,14 +151,14 @@ func (m *threeWay) entry(key string) Entry {
 
 // nameSource makes a merged value name the commit that first signed it. By its new version alone, a node that has seen
 // it deleted would take it for a new write. A value whose clock was raised is one.
-func (m *threeWay) nameSource(e *Entry, fits bool) {
+func (m *threeWay) nameSource(e *Entry) {
 	w := origin.Of(m.theirs.digest.Owner, e)
 	if e.Tombstone || w.Copy {
 		return
 	}
 	var source origin.Source
 	for _, c := range []*copyOf{m.ours, m.theirs} {
-		if signed := c.get(e.Key); fits && signed != nil && sameEntry(signed, e) {
+		if signed := c.get(e.Key); m.marksFit && signed != nil && sameEntry(signed, e) {
 			source = origin.HistoryOf(&c.digest).SourceOf(signed)
 		}
 	}
@@ -223,7 +224,8 @@ func (s *State) isReplaced(winner, loser Record) bool {
 // A value that has been replaced would return with such a clock, so the higher of the two clocks decides instead.
 func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	e, owner := *winner, m.theirs.digest.Owner
-	switch w, lost := origin.Of(owner, winner), origin.Of(owner, loser); {
+	w, lost := origin.Of(owner, winner), origin.Of(owner, loser)
+	switch {
 	case w.Copy && w.Ending() == origin.Freed && w.Clock > lost.Clock: // the value that it has withdrawn had beaten loser
 	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
 		return *loser
@@ -235,6 +237,9 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 		e.Clock = loser.Clock
 	default:
 		e.Clock = loser.Clock + 1
+	}
+	if ranksHigher := e.Clock > winner.Clock && !w.Copy; ranksHigher && m.guarded && m.marksFit {
+		e.Ext = w.MarkRaised()
 	}
 	return e
 }

@@ -62,7 +62,7 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 		r := gossipstate.Record{Owner: owner, Entry: &u.Entries[i]}
 		switch {
 		case !gossipstate.Shared(t.name, r.Entry.Key), !t.permits(r.Owner, r.Entry.Key):
-		case u.Digest.Lineage != held.Lineage && t.isRaised(r):
+		case t.isRaised(r):
 			t.pinAgainst(r, dispute{ground: raised})
 		case t.isOwnObsolete(r):
 			t.pinAgainst(r, dispute{ground: ownObsolete})
@@ -77,21 +77,14 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 	}
 }
 
-// isRaised reports whether r is an overwritten value that its owner has signed again above a write which it had lost.
+// isRaised reports whether r would replace a newer write only because its clock has been raised.
 func (t *topic) isRaised(r gossipstate.Record) bool {
-	before := t.state.GetOwned(r.Owner, r.Entry.Key)
-	shown := t.state.Get(r.Entry.Key)
-	switch {
-	case !r.Live(), !beatsNewer(r, shown):
-		return false
-	case before.Entry == nil: // if the value was in a dropped copy and is not obsolete, it has been signed again
-		return !writeOf(r).Copy && t.predatesMark(writeOf(r))
-	case !before.Live():
-		return false
-	case before.Entry.Written != r.Entry.Written, before.Entry.Clock >= r.Entry.Clock:
+	first, wasRaised := writeOf(r).BeforeRaise()
+	if !wasRaised {
 		return false
 	}
-	return succeeds(shown, before)
+	shown := t.state.Get(r.Entry.Key)
+	return beatsNewer(r, shown) && writeOf(shown).CompareOrigin(first) > 0
 }
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
@@ -102,7 +95,7 @@ func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 		}
 		for _, r := range t.disputed(p) {
 			m := backupRewrite(p.Entry, r.Entry.Clock+1)
-			m.Delete = !p.Live()
+			m.Delete, m.Ext = !p.Live(), writeOf(p.Record).MarkRaised()
 			mutations = append(mutations, m)
 		}
 	}

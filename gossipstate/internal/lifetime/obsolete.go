@@ -106,7 +106,7 @@ func (t *topic) isObsolete(w *sourced) bool {
 	switch {
 	case arriving.Ending() == origin.Freed:
 		return false
-	case !t.wouldReplace(w.Record, shown):
+	case !t.wouldReplace(w.Record, shown) && !t.mayOutlast(w.Record, shown):
 		return false
 	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
 		return false // a tombstone matters only if the key has been created again
@@ -142,6 +142,18 @@ func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
 		return false // another copy already has that rank
 	}
 	return r.Live() && !t.expired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
+}
+
+// mayOutlast reports whether r would add a value that shows once the tombstone shown is dropped. No pin hides a
+// newer value.
+func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
+	if !r.Live() || shown.Live() || !isNewer(r, shown) {
+		return false
+	}
+	id := idOf(r)
+	return !slices.ContainsFunc(t.state.Writers(r.Entry.Key), func(held gossipstate.Record) bool {
+		return held.Live() && idOf(held) == id
+	})
 }
 
 // predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires or the floor

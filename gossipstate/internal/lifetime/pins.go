@@ -348,15 +348,18 @@ func (t *topic) invalidate(p pin) {
 	}
 }
 
-// hidesOlder reports whether readers would see an older value without r, now or under other write rules.
+// hidesOlder reports whether readers could see an older value without r: now, under other write rules, or once a still
+// older tombstone is dropped.
 func (t *topic) hidesOlder(r gossipstate.Record) bool {
+	others := slices.DeleteFunc(t.state.Writers(r.Entry.Key), func(other gossipstate.Record) bool { return other == r })
 	var best gossipstate.Record
-	for _, other := range t.state.Writers(r.Entry.Key) {
-		if other != r && (best.Entry == nil || writeOf(other).Compare(writeOf(best)) > 0) {
+	for _, other := range others {
+		if best.Entry == nil || writeOf(other).Compare(writeOf(best)) > 0 {
 			best = other
 		}
 	}
-	return slices.ContainsFunc(append(t.state.Hidden(r.Entry.Key), best), func(value gossipstate.Record) bool {
-		return value.Live() && !isNewer(value, r) && (best.Entry == nil || writeOf(value).Compare(writeOf(best)) >= 0)
+	return slices.ContainsFunc(append(t.state.Hidden(r.Entry.Key), others...), func(value gossipstate.Record) bool {
+		staysHidden := best.Entry != nil && writeOf(best).Compare(writeOf(value)) > 0 && !isNewer(value, best)
+		return value.Live() && !isNewer(value, r) && !staysHidden
 	})
 }

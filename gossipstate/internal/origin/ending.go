@@ -59,6 +59,23 @@ func (w Write) Time() uint64 {
 	return max(written, raised)
 }
 
+// MarkRaised returns the ext with which the author of w signs it again with a higher clock, if that fits.
+func (w Write) MarkRaised() []byte {
+	if ext := appendField(w.rest, extRaised, uint64(w.Clock)); len(ext)+len(w.entry.ContentType) <= wire.MaxMeta {
+		return ext
+	}
+	return w.rest
+}
+
+// BeforeRaise returns w with the clock that it was first given, and reports whether that has been raised.
+func (w Write) BeforeRaise() (first Write, raised bool) {
+	clock, raised := varintField(w.rest, extRaised)
+	if raised {
+		w.Clock = wire.Clock(clock)
+	}
+	return w, raised
+}
+
 // appendField adds a field to a copy of ext, unless ext has it already or has no room.
 func appendField(ext []byte, number protowire.Number, value uint64) []byte {
 	longer := protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), number, protowire.VarintType), value)

@@ -73,3 +73,18 @@ func FuzzACopyStandsForItsOriginal(f *testing.F) {
 		require.Zero(t, copied.Compare(original))
 	})
 }
+
+func TestFirstClockSurvivesFurtherRaisesAndAdoption(t *testing.T) {
+	author := wire.ID(unhex(t, alice))
+	original := Of(author, &wire.Entry{Clock: 3})
+	_, raised := original.BeforeRaise()
+	require.False(t, raised)
+	require.Equal(t, unhex(t, "3003"), original.MarkRaised())
+
+	once := Of(author, &wire.Entry{Clock: 5, Ext: original.MarkRaised()})
+	twice := Of(author, &wire.Entry{Clock: 8, Ext: once.MarkRaised()})
+	adopted := Of(holder, &wire.Entry{Clock: 8, Ext: twice.Ext(Source{})})
+	first, raised := adopted.BeforeRaise()
+	require.True(t, raised)
+	require.True(t, first.SameOrigin(original))
+}

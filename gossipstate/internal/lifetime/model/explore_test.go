@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,10 +37,17 @@ var models = map[string]budget{
 	"a crash between batches":      {nodes: 2, keys: 1, writes: 3, collects: 1, snapshots: 1, crashes: 1},
 	"a newcomer sees a new key":    {nodes: 2, keys: 1, writes: 3, collects: 1, drops: 1, newcomers: 1},
 	"a write rule":                 {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, rules: 1},
+	"behind an older delete":       {nodes: 3, keys: 1, writes: 4, collects: 2, drops: 1},
 	"retirement with adoption":     {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, deep: true},
 	"created again among three":    {nodes: 3, keys: 1, writes: 3, collects: 1, drops: 1, deep: true},
 	"a fourth node joins":          {nodes: 3, keys: 1, writes: 2, collects: 1, drops: 1, newcomers: 1, deep: true},
 	"a restore after a retirement": {nodes: 3, keys: 1, writes: 2, collects: 1, drops: 1, snapshots: 1, restoredDisks: 1, deep: true},
+}
+
+// openings holds the first steps of the models that are too large to explore from an empty network. They count against
+// the budget. Each leads towards a failure that the simulator has found.
+var openings = map[string][]string{
+	"behind an older delete": {"n1 sets k0", "n1 deletes k0", "n0 sets k0", "n2 fetches n0 from n0", "n2 deletes k0", "n2 drops n0"},
 }
 
 // restoredNode is the node whose disk is copied and restored.
@@ -285,9 +293,18 @@ type explorer struct {
 }
 
 // explore returns the number of states, and a history that breaks a promise.
-func explore(b budget, f flaw) (states int, counterexample string) {
+func explore(t *testing.T, model string, f flaw) (states int, counterexample string) {
+	b := models[model]
 	x := explorer{stepsOf(b), maphash.MakeSeed(), map[uint64]bool{}}
-	counterexample = x.visit(&state{network: network{size: b.nodes, flaw: f}, left: b})
+	s := state{network: network{size: b.nodes, flaw: f}, left: b}
+	for _, name := range openings[model] {
+		i := slices.IndexFunc(x.steps, func(st step) bool { return st.name == name })
+		require.NotEqual(t, -1, i, "there is no step %q", name)
+		before := s
+		require.True(t, s.pay(x.steps[i]) && x.steps[i].apply(&s), "the step %q does not apply", name)
+		require.Empty(t, s.checkStep(&before))
+	}
+	counterexample = x.visit(&s)
 	return len(x.seen), counterexample
 }
 
@@ -335,7 +352,7 @@ func TestTheRulesKeepThePromisesInEveryOrder(t *testing.T) {
 			if b.deep && !*deep {
 				t.Skip("needs -deep")
 			}
-			states, counterexample := explore(b, 0)
+			states, counterexample := explore(t, name, 0)
 			t.Log(states, "states")
 			require.Empty(t, counterexample)
 		})
@@ -347,11 +364,12 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		noRefusal: "adoption", noGaps: "a peer is no witness", noUndecided: "created again among three",
 		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
 		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
+		noOutlasting: "behind an older delete",
 	} {
 		if models[model].deep && !*deep {
 			continue
 		}
-		_, counterexample := explore(models[model], f)
+		_, counterexample := explore(t, model, f)
 		t.Log(counterexample)
 		require.NotEmpty(t, counterexample, "flaw %d", f)
 	}

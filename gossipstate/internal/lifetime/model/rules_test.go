@@ -94,6 +94,7 @@ const (
 	noDispute
 	noStoredClock
 	noLastWrites
+	noOutlasting
 )
 
 // ruleWriter is the only node that the write rule permits.
@@ -177,12 +178,15 @@ func (m *network) change(n *node, byOwner bool, apply func()) (pinned bool) {
 	return pinned
 }
 
-// hidesOlder reports whether n would show an older value without w, now or under other rules.
+// hidesOlder reports whether n would show an older value without w: now, under other rules, or once a still older
+// tombstone is dropped.
 func (m *network) hidesOlder(n *node, w id) bool {
 	key := m.writes[w].key
+	best := m.best(n, key, false)
 	return slices.ContainsFunc(n.copies[:], func(c signed) bool {
 		e := c.entries[key]
-		return !e.withdrawn && m.isValue(e.write) && !newer(e.write, w) && !m.beats(m.best(n, key, false), e.write)
+		staysHidden := m.beats(best, e.write) && !newer(e.write, best)
+		return !e.withdrawn && m.isValue(e.write) && !newer(e.write, w) && !staysHidden
 	})
 }
 
@@ -297,12 +301,16 @@ func (m *network) drop(self, owner uint8) bool {
 	return true
 }
 
-// obsolete applies rule 3: a write that a node has received, and that would now change what it shows, has been replaced.
+// obsolete applies rule 3: a write that a node has received, and that could come to be shown again, has been replaced.
 func (m *network) obsolete(n *node, e entry) bool {
 	key := m.writes[e.write].key
 	shown := m.shown(n, key)
 	switch {
-	case e.withdrawn, m.flaw == noRefusal, !m.beats(e.write, shown), n.holds(key, e.write):
+	case e.withdrawn, m.flaw == noRefusal, n.holds(key, e.write):
+		return false
+	case m.isValue(e.write) && !m.isValue(shown) && newer(e.write, shown) && m.flaw != noOutlasting:
+		// It would show once that tombstone is dropped.
+	case !m.beats(e.write, shown):
 		return false
 	case m.isValue(e.write):
 	case !m.isValue(shown), !newer(shown, e.write):
