@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -57,11 +58,21 @@ func (s *State) collect(p *Pending, forgetBefore uint64, rank int) {
 				p.remove(e)
 				continue
 			}
-			carried := *e
-			carried.Version = d.Version
-			p.put(carried, s.hasher)
+			p.put(s.carried(p, *e), s.hasher)
 		}
 	}
+}
+
+// carried returns the tombstone e at the version of p. Under a Guard it names its source, so that a node which has seen it
+// dropped still recognizes it.
+func (s *State) carried(p *Pending, e Entry) Entry {
+	d := &p.next.digest
+	w, fits := origin.Of(d.Owner, &e), p.next.tree.bytes+origin.MaxSourceSize <= p.quota.Bytes
+	if s.merged.guard != nil && fits && !w.Copy {
+		e.Ext = w.WithSource(origin.HistoryOf(d).SourceOf(&e))
+	}
+	e.Version = d.Version
+	return e
 }
 
 // CanForget reports whether Prepare, with the same forgetBefore, would drop tombstones of owner.

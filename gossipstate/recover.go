@@ -149,11 +149,11 @@ func (m *threeWay) entry(key string) Entry {
 	}
 }
 
-// nameSource makes a merged value name the commit that first signed it. By its new version alone, a node that has seen
-// it deleted would take it for a new write. A value whose clock was raised is one.
+// nameSource makes a merged entry name the commit that first signed it. By its new version alone, a node that has seen
+// it go would take it for a new write. An entry whose clock was raised is one.
 func (m *threeWay) nameSource(e *Entry) {
 	w := origin.Of(m.theirs.digest.Owner, e)
-	if e.Tombstone || w.Copy {
+	if w.Copy {
 		return
 	}
 	var source origin.Source

@@ -111,6 +111,7 @@ func (f *fleet) isStranded(key string) bool {
 func (f *fleet) excuseWithoutAccess(made []*write) {
 	for _, w := range made {
 		if !f.isMember(w.node) || !permitsWrite(f.list, w.node, w.key) {
+			w.revoked = !w.isDelete() && isRevoked(f.list, w.node.id) // holders end it like the author's earlier values
 			f.allowLoss(w, noAccess)
 		}
 	}

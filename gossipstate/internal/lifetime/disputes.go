@@ -58,6 +58,7 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 	if gossipstate.Includes(&held, u.Digest.Generation, u.Digest.Version) {
 		return
 	}
+	justSigned := a.Rumor && u.Digest.Lineage == held.Lineage // otherwise it may come from a store or a recovery
 	for i := range u.Entries {
 		r := gossipstate.Record{Owner: owner, Entry: &u.Entries[i]}
 		switch {
@@ -66,14 +67,12 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 			t.pinAgainst(r, dispute{ground: raised})
 		case t.isOwnObsolete(r):
 			t.pinAgainst(r, dispute{ground: ownObsolete})
+		case justSigned && !writeOf(r).Copy: // it is a new write
 		default:
 			if judges := t.judgesOf(r, a.From); len(judges) > 0 {
 				t.pinAgainst(r, dispute{ground: unchecked, judges: judges})
 			}
 		}
-	}
-	if !a.Rumor {
-		put(&t.fetched, owner, now)
 	}
 }
 
@@ -114,16 +113,14 @@ func (t *topic) isOwnObsolete(r gossipstate.Record) bool {
 }
 
 // judgesOf returns the peers to ask before r may replace a newer write, which may have created the key again after r was
-// dropped. Its owner would know, and so would any peer that has been in touch. This node would know too, unless it has only just
-// fetched the newer write, or r has come by way of a keeper.
+// dropped. Its owner would know, and so would any peer that has been in touch.
 func (t *topic) judgesOf(r gossipstate.Record, sender wire.ID) []wire.ID {
-	adopted := writeOf(r).Copy
-	if (len(t.fetched) == 0 && !adopted) || t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
+	if t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
 		return nil
 	}
 	shown := t.state.Get(r.Entry.Key)
 	switch {
-	case !beatsNewer(r, shown), t.fetched[shown.Owner].IsZero() && !adopted:
+	case !beatsNewer(r, shown):
 		return nil
 	case shown.Owner == r.Owner, writeOf(shown).Ending() == origin.Freed:
 		return nil

@@ -108,7 +108,6 @@ type topic struct {
 	pins     pins
 	receipts receipts
 	reviews  reviews
-	fetched  map[wire.ID]time.Time // when each copy last came in a sync, within settleTime
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
 
@@ -225,12 +224,11 @@ func (e *Engine) Tick(now time.Time) {
 
 // forgetRecent releases what a topic remembers only for a while.
 func (t *topic) forgetRecent() {
-	if len(t.fetched)+len(t.own.dropped) == 0 || !t.due(&t.nextForget, policy.MaintainEvery) {
+	if len(t.own.dropped) == 0 || !t.due(&t.nextForget, policy.MaintainEvery) {
 		return
 	}
 	stored := t.node.Stored()
 	prune(&t.own.dropped, func(_ string, d droppedClock) bool { return d.at.Before(stored) })
-	prune(&t.fetched, func(_ wire.ID, at time.Time) bool { return t.now.Sub(at) > t.settleTime() })
 }
 
 // Busy reports whether the Engine has work that should not wait for a second.

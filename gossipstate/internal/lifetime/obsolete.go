@@ -156,8 +156,8 @@ func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
 	})
 }
 
-// predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires or the floor
-// passes it. An error would only let a newer, concurrent value win.
+// predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires, and may name no
+// source. An error would only let a newer, concurrent value win.
 func (t *topic) predatesMark(w origin.Write) bool {
 	return slices.ContainsFunc(t.receipts.marks[w.Author], func(m mark) bool { return w.Time() <= m.Newest })
 }

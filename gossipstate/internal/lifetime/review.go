@@ -72,9 +72,6 @@ func (t *topic) hurryReview() { t.reviews.urgentSince, t.reviews.nextSync = t.no
 // Stale reports whether this node shows values on a topic that may have been replaced while it was behind.
 func (e *Engine) Stale(name string) bool {
 	t := e.topics[name]
-	if len(t.reviews.gaps)+len(t.fetched) == 0 {
-		return false
-	}
 	for _, p := range t.pins.byKey {
 		mayBeDeleted := p.kind == replaced && p.Live() && len(t.reviews.gaps) > 0
 		if mayBeDeleted || len(p.dispute.judges) > 0 {
