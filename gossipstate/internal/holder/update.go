@@ -172,8 +172,8 @@ func (h *Holder) WriteTogether(tt *Topic, mutations []gossipstate.Mutation, now 
 // Commit prepares a change of this node's own namespace, stores it, and then makes it visible and publishes it. After an error
 // nothing has changed.
 //
-// A digest that changes no entry is published even if it cannot be stored. Nothing can be lost with it, since the next start takes
-// a higher generation, and without new beat chains all peers would declare the node dead.
+// A digest on members that changes no entry is published even if it cannot be stored. Nothing can be lost with it, since the next
+// start takes a higher generation, and without new beat chains all peers would declare the node dead.
 func (h *Holder) Commit(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (gossipstate.Result, error) {
 	return h.commitForgetting(tt, mutations, h.Life.ForgetBefore(now), now)
 }
@@ -217,7 +217,8 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 	if recovered {
 		h.Life.Recovering(tt.Name, pending, now)
 	}
-	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && len(pending.Changed())+len(pending.Removed()) > 0 {
+	onlyProvesLife := tt.Name == wire.Members && len(pending.Changed())+len(pending.Removed()) == 0
+	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && !onlyProvesLife {
 		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
 	}
 	tt.willInstall(pending, now)
