@@ -32,13 +32,24 @@ func (p *process) covers(r rejection) bool {
 	return ok && held.Compare(&r.digest) >= 0
 }
 
+// hasForgotten reports whether p has forgotten the owner of r, and would refuse r even if it had room. An eviction does not
+// count on members.
+func (p *process) hasForgotten(r rejection) bool {
+	if r.topic != wire.Members {
+		return !p.IsMember(r.digest.Owner)
+	}
+	if p.Life.ForgottenNotice(r.digest.Owner, p.s.now()) == nil {
+		return false
+	}
+	return p.Refusal(p.Members(), &wire.Update{Digest: r.digest}, holder.Arrival{}, p.s.now()) != ""
+}
+
 // checkComplete fails the run if p is current without a rejected update that a running node has. An update no longer counts
 // once its owner has been removed, or the holders have dropped it and adopted its values.
 func (p *process) checkComplete() {
 	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
 		owner := p.s.byID[r.digest.Owner]
-		forgotten := r.topic != wire.Members && !p.IsMember(owner.id)
-		return p.covers(r) || p.Life.HasMark(r.topic, &r.digest) || forgotten || !p.admits(owner)
+		return p.covers(r) || p.Life.HasMark(r.topic, &r.digest) || p.hasForgotten(r) || !p.admits(owner)
 	})
 	for _, r := range p.rejections {
 		if p.Contacts()[r.topic].State != contact.Current {
