@@ -29,10 +29,13 @@ type tombstoneLimiter interface {
 	TombstoneLimit(oldest *Entry, usual int) int
 }
 
-// clockKeeper is a Guard that knows of entries which have left the State but not yet the store.
+// clockKeeper is a Guard that knows of entries which have left the State.
 type clockKeeper interface {
-	// StoredClock returns their highest clock under key, or 0.
+	// StoredClock returns the highest clock under key of those that are still in the store, or 0.
 	StoredClock(key string) Clock
+	// NoteDroppedTime takes the origin.Write.Time of one that has left no tombstone, and DroppedTime returns the latest.
+	NoteDroppedTime(time uint64)
+	DroppedTime() uint64
 }
 
 // topRank is the highest Guard.TombstoneRank at which a tombstone can be dropped.
@@ -111,8 +114,8 @@ func (s *State) keepTimeOrder(e *Entry, replaced Record) {
 	if replaced.Entry != nil {
 		earliest = replaced.write().Time()
 	}
-	if !replaced.Live() {
-		earliest = max(earliest, s.merged.newestDropped+1)
+	if guard, ok := s.merged.guard.(clockKeeper); ok && !replaced.Live() {
+		earliest = max(earliest, guard.DroppedTime()+1)
 	}
 	if e.Written >= earliest {
 		return

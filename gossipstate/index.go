@@ -27,8 +27,7 @@ type merged struct {
 	buckets []*leaf
 	leaves  int
 
-	contests      uint64 // see State.Contests
-	newestDropped uint64 // the latest origin.Write.Time of a leaf that has left without a tombstone
+	contests uint64 // see State.Contests
 
 	guard Guard                     // may be nil
 	pins  btree.Map[string, Record] // see State.Pin

@@ -72,7 +72,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	key := like.entry.Key
 	shared := Shared(topic, key)
 	if shared && next == nil {
-		m.newestDropped = max(m.newestDropped, before.record().write().Time())
+		if guard, ok := m.guard.(clockKeeper); ok {
+			guard.NoteDroppedTime(before.record().write().Time())
+		}
 	}
 	if shared && !m.allowed.Allow(*owner, key) {
 		m.hidden.swap(before, next)

@@ -111,6 +111,7 @@ type topic struct {
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
 
+	droppedTime   droppedTime
 	nextForget    time.Time
 	newestDropped time.Time // when the newest tombstone was written that its owner has dropped
 }

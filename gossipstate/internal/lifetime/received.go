@@ -107,6 +107,23 @@ func (id writeID) compare(other writeID) int {
 // created the key again after b was deleted and dropped. No node can tell which, so none counts a as replaced.
 func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(b).Time() }
 
+// droppedTime is the latest origin.Write.Time of an entry that has left the state. It is stored, because a key that this
+// node creates must count as newer than all of those, even if the clock is behind after a restart.
+type droppedTime struct {
+	latest  uint64
+	changed bool // since the last Save
+}
+
+// NoteDroppedTime is called by the state.
+func (t *topic) NoteDroppedTime(time uint64) {
+	if time > t.droppedTime.latest {
+		t.droppedTime = droppedTime{latest: time, changed: !t.cfg.Follower}
+	}
+}
+
+// DroppedTime returns the largest argument of NoteDroppedTime, or 0.
+func (t *topic) DroppedTime() uint64 { return t.droppedTime.latest }
+
 // receipts holds what a node has received, apart from what its copies show.
 type receipts struct {
 	marks      map[wire.ID][]mark

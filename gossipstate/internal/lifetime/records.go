@@ -4,6 +4,7 @@ package lifetime
 
 import (
 	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -20,6 +21,7 @@ const (
 	unverifiedRecord = "unverified/"
 	pinsRecord       = "pins/"
 	receiptsRecord   = "received/"
+	droppedRecord    = "dropped/"
 )
 
 // storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
@@ -76,7 +78,9 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	if damaged := t.receipts.changed; !damaged {
 		t.decodeReceipts(received)
 	}
-	err := errors.Join(errUnverified, errPinned, errReceived, t.copies.Decode(unverified), t.decodePins(pinned))
+	dropped, errDropped := read(droppedRecord + name)
+	t.droppedTime.latest, _ = binary.Uvarint(dropped)
+	err := errors.Join(errUnverified, errPinned, errReceived, errDropped, t.copies.Decode(unverified), t.decodePins(pinned))
 	t.loadOwn()
 	if e.cfg.Trusted {
 		t.noteLastWrites()
@@ -123,6 +127,10 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 		if t.receipts.changed {
 			writeAfter(receiptsRecord+t.name, t.encodeReceipts())
 			t.receipts.changed = false
+		}
+		if t.droppedTime.changed {
+			writeAfter(droppedRecord+t.name, t.droppedTime.encode())
+			t.droppedTime.changed = false
 		}
 	}
 	e.mustSave = e.mustSave && err != nil
@@ -173,6 +181,14 @@ func (t *topic) protect(key string) {
 func (e *Engine) Erase(name string) {
 	t := e.topics[name]
 	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
+	t.droppedTime.changed = true
+}
+
+func (d droppedTime) encode() []byte {
+	if d.latest == 0 {
+		return nil
+	}
+	return binary.AppendUvarint(nil, d.latest)
 }
 
 func (t *topic) encodePins() ([]byte, error) {
