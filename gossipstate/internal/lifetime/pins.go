@@ -190,7 +190,7 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 			continue
 		}
 		d, _, _ := t.state.Digest(p.Owner)
-		lostWithDisk := d.Lineage != "" && d.Floor < p.Entry.Version && t.state.GetOwned(p.Owner, key).Entry == nil
+		lostWithDisk := d.Lineage != "" && d.Floor < p.Entry.Version && !t.accountsFor(p.Owner, p.Record)
 		if p.Owner == former.Owner {
 			d = *former
 		}

@@ -51,10 +51,10 @@ func marksOf(d *wire.Digest, newest uint64) (marks []mark) {
 }
 
 // marksOfHeld is like marksOf for one key of a held copy. The trimmed part of a lineage may hide a lost disk, so a write from
-// there counts only if the copy accounts for it: by an entry under its key, or by a floor that has passed it.
-func marksOfHeld(d *wire.Digest, hasKey bool) []mark {
+// there counts only if the copy accounts for it, or its floor has passed it.
+func marksOfHeld(d *wire.Digest, accounted bool) []mark {
 	marks := marksOf(d, 0)
-	if last := &marks[len(marks)-1]; last.AndEarlier && !hasKey {
+	if last := &marks[len(marks)-1]; last.AndEarlier && !accounted {
 		last.Version = min(last.Version, d.Floor)
 	}
 	return marks
@@ -247,10 +247,15 @@ func (t *topic) received(w *sourced) evidence {
 func (t *topic) covered(w *sourced) evidence {
 	marks := t.receipts.marks[w.source.Owner]
 	if d, _, held := t.state.Digest(w.source.Owner); held {
-		hasKey := w.Entry != nil && t.state.GetOwned(d.Owner, w.Entry.Key).Entry != nil
-		marks = append(marksOfHeld(&d, hasKey), marks...)
+		marks = append(marksOfHeld(&d, w.Entry != nil && t.accountsFor(d.Owner, w.Record)), marks...)
 	}
 	return coveredBy(marks, w)
+}
+
+// accountsFor reports whether owner's copy has r, or a newer entry under its key.
+func (t *topic) accountsFor(owner wire.ID, r gossipstate.Record) bool {
+	held := t.state.GetOwned(owner, r.Entry.Key)
+	return held.Entry != nil && !isNewer(r, held)
 }
 
 func coveredBy(marks []mark, w *sourced) (best evidence) {
