@@ -65,7 +65,7 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 		case !gossipstate.Shared(t.name, r.Entry.Key), !t.permits(r.Owner, r.Entry.Key):
 		case t.isRaised(r):
 			t.pinAgainst(r, dispute{ground: raised})
-		case t.isOwnObsolete(r):
+		case t.isOwnObsolete(r, &u.Digest):
 			t.pinAgainst(r, dispute{ground: ownObsolete})
 		case justSigned && !writeOf(r).Copy: // it is a new write
 		default:
@@ -101,13 +101,13 @@ func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	return mutations
 }
 
-func (t *topic) isOwnObsolete(r gossipstate.Record) bool {
+func (t *topic) isOwnObsolete(r gossipstate.Record, d *wire.Digest) bool {
 	if r.Owner != t.cfg.Self {
 		return false
 	}
-	w := sourced{Record: r}
-	if source := writeOf(r).Source(); source.Owner != t.cfg.Self { // a damaged store can lack writes that its digest covers
-		w.source = source
+	w := sourced{r, origin.HistoryOf(d).SourceOf(r.Entry)}
+	if w.source.Owner == t.cfg.Self && coveredBy(t.receipts.marks[t.cfg.Self], &w) == noEvidence {
+		w.source = origin.Source{} // a damaged store can lack writes that its digest covers
 	}
 	return t.isObsolete(&w)
 }

@@ -144,10 +144,9 @@ func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
 	return r.Live() && !t.expired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
 }
 
-// mayOutlast reports whether r would add a value that shows once the tombstone shown is dropped. No pin hides a
-// newer value.
+// mayOutlast reports whether r would add a value that shows once shown has gone. Nothing is kept to hide a newer value.
 func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
-	if !r.Live() || shown.Live() || !isNewer(r, shown) {
+	if !r.Live() || !isNewer(r, shown) {
 		return false
 	}
 	id := idOf(r)

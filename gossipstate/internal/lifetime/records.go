@@ -162,7 +162,23 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 	}
 }
 
-// protect stores the entry that readers see under key, because other nodes have caused the end of this node's entry.
+// protectSuccessors precedes a change of the write rules. An authority stores that at once, when its store may hold only an
+// overwritten value that the new rules hide.
+func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
+	if old == nil || list.Writers() == nil || !list.Authority(t.cfg.Self) {
+		return
+	}
+	for _, item := range t.state.Items() {
+		for _, r := range t.state.Contested(item.Owner) {
+			key := r.Entry.Key
+			if r.Live() && old.Writers().Allow(r.Owner, key) && !list.Writers().Allow(r.Owner, key) {
+				t.protect(key)
+			}
+		}
+	}
+}
+
+// protect stores the entry that readers see under key, because a change of this node ends or hides its predecessor.
 // That change is stored at once, and the successor or the pin only with the next batch.
 func (t *topic) protect(key string) {
 	shown := t.state.Get(key)

@@ -317,7 +317,7 @@ func (t *topic) inheritMarks(peer wire.ID, r *Report) {
 		last := sourced{source: origin.Source{Owner: m.Owner, Generation: m.Generation, Version: m.Version}}
 		m.Hearsay = m.Hearsay || !believed
 		switch {
-		case m.Owner == t.cfg.Self:
+		case m.Owner == t.cfg.Self && m.Version == 0:
 		case m.Version == 0, t.isRevoked(m.Owner):
 			own.add(mark{Owner: m.Owner, Newest: m.Newest}) // see discount
 		case t.covered(&last) < coveredBy([]mark{m}, &last):

@@ -308,8 +308,8 @@ func (m *network) obsolete(n *node, e entry) bool {
 	switch {
 	case e.withdrawn, m.flaw == noRefusal, n.holds(key, e.write):
 		return false
-	case m.isValue(e.write) && !m.isValue(shown) && newer(e.write, shown) && m.flaw != noOutlasting:
-		// It would show once that tombstone is dropped.
+	case m.isValue(e.write) && newer(e.write, shown) && m.flaw != noOutlasting:
+		// It would show once the older write has gone.
 	case !m.beats(e.write, shown):
 		return false
 	case m.isValue(e.write):
@@ -374,6 +374,9 @@ func (m *network) object(self, peer, owner, key uint8) bool {
 	e := p.copies[owner].entries[key]
 	if p.copies[owner].version <= n.copies[owner].version || !m.obsolete(n, e) {
 		return false
+	}
+	if successor := m.best(n, key, false); m.isValue(successor) && m.beats(successor, e.write) && m.shown(p, key) == e.write {
+		return false // an objection follows a sync, in which the peer gets that value
 	}
 	p.inheritGaps(n)
 	if owner == peer {
