@@ -132,6 +132,7 @@ func (e *Engine) dropOwner(owner wire.ID, cause Cause, f fate) {
 	}
 	for _, t := range e.sorted {
 		t.drop(owner, cause, f)
+		delete(t.refused, owner) // without its copy on members, overrule would take it for an older release
 	}
 	e.ready.Gone = append(e.ready.Gone, Gone{owner, cause})
 	e.ready.Lapsed = append(e.ready.Lapsed, e.TakeDormant(owner)...)

@@ -114,10 +114,17 @@ func (t *topic) isObsolete(w *sourced) bool {
 		return t.node.Peer(w.Owner).Reviews
 	case !w.Live() && t.predatesMark(arriving):
 		return true
-	case t.received(w) == noEvidence:
+	case t.received(w) == noEvidence, t.overwrittenWithoutRight(w):
 		return false
 	}
 	return !t.holdsUnshown(w.Record)
+}
+
+// overwrittenWithoutRight reports whether w has left its copy for a value that a write rule hides. That replaces nothing
+// until a permitted writer adopts it.
+func (t *topic) overwrittenWithoutRight(w *sourced) bool {
+	next := t.state.GetOwned(w.source.Owner, w.Entry.Key)
+	return next.Live() && !t.permits(next.Owner, w.Entry.Key) && succeeds(next, w.Record)
 }
 
 // holdsUnshown reports whether a copy has r, and only a write rule or a dispute keeps it from being shown.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -193,7 +194,8 @@ func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
 }
 
-// ownWriteHadTurn is like writersHadTurn for a write of this node. It does not wait for writers that were gone before.
+// ownWriteHadTurn is like writersHadTurn for a write of this node. It does not wait for writers that were gone before,
+// nor for forgotten ones once the value has expired.
 func (t *topic) ownWriteHadTurn(p pin) bool {
 	if p.Author() != t.cfg.Self {
 		return false
@@ -201,6 +203,9 @@ func (t *topic) ownWriteHadTurn(p pin) bool {
 	_, writers, _ := t.ruleFor(p.Entry.Key)
 	longBefore := t.writtenAt(&wire.Entry{Written: writeOf(p.Record).Time()}).Add(-t.settleTime())
 	writers = slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
+		if t.Remembers(id) { // it is forgotten, and may never return
+			return writeOf(p.Record).Ending() == origin.Lapsed
+		}
 		return !t.lastHeard(id).IsZero() && t.lastHeard(id).Before(longBefore)
 	})
 	return t.progressOfAll(writers).After(later(p.since, t.accessAt))

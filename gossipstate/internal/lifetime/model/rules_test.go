@@ -384,8 +384,12 @@ func (m *network) object(self, peer, owner, key uint8) bool {
 	} else {
 		m.drop(peer, owner)
 	}
-	if p.pins[key].write == e.write {
+	switch {
+	case p.pins[key].write != e.write:
+	case m.isValue(e.write):
 		p.pins[key].replaced = true
+	default:
+		m.unpin(p, key) // a tombstone that still hides an older value waits for adoption
 	}
 	return true
 }
