@@ -112,8 +112,7 @@ func (t *topic) isObsolete(w *sourced) bool {
 		return false // a tombstone matters only if the key has been created again
 	case isValue && t.isRevoked(arriving.Author):
 		return t.node.Peer(w.Owner).Reviews
-	case !w.Live() && t.predatesMark(arriving):
-		return true
+	case !w.Live() && t.predatesMark(arriving): // it counts as received
 	case t.received(w) == noEvidence, t.overwrittenWithoutRight(w):
 		return false
 	}
