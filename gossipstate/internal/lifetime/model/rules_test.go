@@ -375,8 +375,12 @@ func (m *network) object(self, peer, owner, key uint8) bool {
 	if p.copies[owner].version <= n.copies[owner].version || !m.obsolete(n, e) {
 		return false
 	}
-	if successor := m.best(n, key, false); m.isValue(successor) && m.beats(successor, e.write) && m.shown(p, key) == e.write {
-		return false // an objection follows a sync, in which the peer gets that value
+	for signer, c := range n.copies {
+		held := c.entries[key]
+		isSuccessor := !held.withdrawn && m.isValue(held.write) && m.beats(held.write, e.write)
+		if isSuccessor && p.copies[signer].version < held.version {
+			return false // an objection follows a sync, in which the peer gets that value
+		}
 	}
 	p.inheritGaps(n)
 	if owner == peer {
