@@ -162,8 +162,8 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 	}
 }
 
-// protectSuccessors precedes a change of the write rules. An authority stores that at once, when its store may hold only an
-// overwritten value that the new rules hide.
+// protectSuccessors stores the successors of the values that new write rules hide. An authority stores the rules at once,
+// but other owners' writes only with the next batch, so after a crash those keys would read as deleted.
 func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 	if old == nil || list.Writers() == nil || !list.Authority(t.cfg.Self) {
 		return
