@@ -106,7 +106,9 @@ func succeeds(winner, shown gossipstate.Record) bool {
 		return order >= 0 || isRestored(winner.Entry, shown.Entry)
 	}
 	if writeOf(winner).Ending() == origin.Lapsed {
-		return order > 0 || (order == 0 && shown.Entry.Expires != 0)
+		// Before the value's expiry, such a tombstone only shows that one holder could not verify its copy.
+		hadExpired := shown.Entry.Expires != 0 && shown.Entry.Expires <= winner.Entry.Written
+		return order > 0 || (order == 0 && hadExpired)
 	}
 	return order > 0 && !winner.Withdrawn() // a withdrawal only shows that there is a successor somewhere
 }

@@ -83,6 +83,27 @@ const isWithdrawal = ({ ext }) =>
 export function succeeds(winner, shown) {
   if (!winner) return false
   const order = compareOrigins(winner, shown)
-  if (winner.ending === LAPSED) return order > 0 || (order === 0 && shown.entry.expires !== 0n)
-  return winner.entry.tombstone ? order > 0 && !isWithdrawal(winner.entry) : order >= 0
+  if (!winner.entry.tombstone || shown.entry.tombstone) return order >= 0
+  if (winner.ending === LAPSED) {
+    const hadExpired = shown.entry.expires !== 0n && shown.entry.expires <= winner.entry.written
+    return order > 0 || (order === 0 && hadExpired)
+  }
+  return order > 0 && !isWithdrawal(winner.entry)
+}
+
+/** @type {(a: Write, b: Write) => boolean} whether a was written after b */
+const isNewer = (a, b) => timeOf(a.entry) > timeOf(b.entry)
+
+/**
+ * Reports whether readers could see an older value without a tombstone: now, or once a still older tombstone is dropped.
+ *
+ * @param {Write} tombstone
+ * @param {Write[]} others the entries under its key, the winner first
+ */
+export function hidesOlder(tombstone, others) {
+  const [winner] = others
+  return others.some((value) => {
+    const staysHidden = value !== winner && !isNewer(value, winner)
+    return !value.entry.tombstone && !isNewer(value, tombstone) && !staysHidden
+  })
 }

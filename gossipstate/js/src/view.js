@@ -5,7 +5,7 @@ import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import { bytesToHex, hexToBytes } from '@noble/hashes/utils.js'
 import { Access } from './access.js'
 import { EVENTS, Logs } from './broadcast.js'
-import { beats, succeeds, writeOf } from './origin.js'
+import { beats, hidesOlder, succeeds, writeOf } from './origin.js'
 import { viewOf } from './protobuf.js'
 import { State } from './state.js'
 import { compare, compareBytes, MEMBERS } from './wire.js'
@@ -194,17 +194,19 @@ export class View {
    */
   #resolve(key, changedBy, now, changes) {
     const owned = this.owned(key)
-    /** @type {Write | undefined} */
-    let winner
+    /** @type {Write[]} the winner first */
+    const writes = []
     for (const owner of owned ? [changedBy] : (this.state.holders.get(key) ?? [])) {
       const entry = this.#copyOf(owner)?.entries.get(key)
       if (!entry || !this.#counts(owner, key)) continue
       const write = writeOf(entry, owner)
-      if (!winner || beats(write, winner)) winner = write
+      if (writes.length > 0 && beats(write, writes[0])) writes.unshift(write)
+      else writes.push(write)
     }
+    let winner = writes.at(0)
     const slot = this.slot(key, owned ? this.#peerId(changedBy) : ''), old = this.#visible.get(slot)
     if (!owned) {
-      if (this.#pin(old ?? this.#deletions.get(key), winner, now)) return
+      if (this.#pin(old ?? this.#deletions.get(key), writes, now)) return
       this.#pinned.delete(key)
       if (winner?.entry.tombstone && this.state.holders.get(key)?.size !== 1) this.#deletions.set(key, winner)
       else this.#deletions.delete(key)
@@ -230,14 +232,14 @@ export class View {
    * Reports whether readers keep seeing shown, because the entry that replaces it may still be on its way.
    *
    * @param {Write | undefined} shown
-   * @param {Write | undefined} winner
+   * @param {Write[]} writes the entries under its key, the winner first
    * @param {number} now
    */
-  #pin(shown, winner, now) {
-    if (!shown || succeeds(winner, shown)) return false
+  #pin(shown, writes, now) {
+    if (!shown || succeeds(writes.at(0), shown)) return false
     const { access } = this, { owner, author, entry: { key, tombstone, expires } } = shown
     if (expires && expires <= now) return false
-    if (tombstone && (!winner || winner.entry.tombstone)) return false // it hides nothing
+    if (tombstone && !hidesOlder(shown, writes)) return false
     if (!tombstone && !(access.honors(owner, key) && access.honors(author, key))) return false
     const awaitsAdoption = !access.isMember(owner) || !access.mayWrite(owner, key)
     if (!awaitsAdoption && !this.#copyOf(owner)) return false // the nodes have forgotten its owner

@@ -27,6 +27,7 @@ class Owner {
   entries = new Map()
   version = 0n
   floor = 0n
+  now = 0n
 
   constructor(seed, topic = 'main') {
     this.secret = new Uint8Array(32).fill(seed)
@@ -38,7 +39,7 @@ class Owner {
   commit(key, value, clock = 1n, expires = 0n, ext = none) {
     this.entries.set(key, {
       key: utf8ToBytes(key), value: typeof value === 'string' ? utf8ToBytes(value) : (value ?? none), tombstone: value === null,
-      version: ++this.version, clock, expires, written: 0n, contentType: none, ext,
+      version: ++this.version, clock, expires, written: this.now, contentType: none, ext,
     })
     for (const [k, e] of this.entries) if (e.tombstone && e.version <= this.floor) this.entries.delete(k)
     return this.update(this.version - 1n)
@@ -139,6 +140,34 @@ test('a withdrawal ranks below a key that was created again, and an expiry is a 
   await apply(a.commit('k', null, 5n, 0n, ended(1)))
   assert.deepEqual(await apply(b.commit('k', 'again')), ['set k again'])
   assert.deepEqual(await apply(a.commit('k', null, 6n, 0n, ended(2))), ['delete k again'])
+})
+
+test('a tombstone for an unverified copy does not end a value before its expiry', async () => {
+  for (const [written, changes] of [[99n, []], [100n, ['delete k v']]]) {
+    const { a, b, apply } = await underAuthority()
+    await apply(a.commit('k', 'v', 1n, 100n))
+    b.now = written
+    assert.deepEqual(await apply(b.commit('k', null, 2n, 0n, Uint8Array.of(...origin(a, 1), 16, 0, 24, 2))), changes)
+  }
+})
+
+test('a dropped tombstone keeps hiding an older value, but not a newer one', async () => {
+  for (const [written, changes] of [[2n, []], [4n, ['set k v']]]) {
+    const [first, writer, last] = [1, 2, 3].map((seed) => new Owner(seed)), view = new View('main', [], 1 << 20)
+    const apply = async (update) => {
+      view.state.apply(await verified(update))
+      return texts(view.refresh(0))
+    }
+    const dropTombstones = (owner) => {
+      owner.floor = owner.version
+      return apply(owner.commit('other', null))
+    }
+    first.now = 1n
+    writer.now = written
+    last.now = 3n
+    for (const update of [first.commit('k', null, 2n), writer.commit('k', 'v'), last.commit('k', null, 3n)]) await apply(update)
+    assert.deepEqual([...await dropTombstones(last), ...await dropTombstones(first)], changes)
+  }
 })
 
 test('a value stays for as long as the node reports a gap or an orphan', async () => {
