@@ -209,6 +209,9 @@ func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
 // it was written later, or it beats loser too. A delete always counts, because readers may have seen it.
 func (s *State) isReplaced(winner, loser Record) bool {
 	return winner.Live() && slices.ContainsFunc(s.Writers(winner.Entry.Key), func(other Record) bool {
+		if w := other.write(); w.Ending() == origin.Freed { // it has lost its rank, but still names its write
+			return w.Author != winner.Owner && w.Clock > winner.Entry.Clock && w.Time() >= winner.write().Time()
+		}
 		if other.Owner == winner.Owner || !other.beats(winner) {
 			return false
 		}
@@ -229,6 +232,10 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	case w.Copy && w.Ending() == origin.Freed && w.Clock > lost.Clock: // the value that it has withdrawn had beaten loser
 	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
 		return *loser
+	case m.guarded && lost.Author != owner && lost.Ending() != origin.Freed: // no clock is raised above another author's write
+		if w.CompareOrigin(lost) < 0 {
+			return *loser
+		}
 	case e.Clock > loser.Clock:
 	case m.replaced(winner, loser) && loser.Clock > e.Clock:
 		return *loser

@@ -46,7 +46,7 @@ func (h *Holder) selfOn(topic string) gossipstate.Self {
 // PublishSelf signs this node's first digest of this generation, with the fields of its description. After that the node can
 // write. Call PublishTopics next.
 func (h *Holder) PublishSelf(description []gossipstate.Mutation, now time.Time) error {
-	if err := h.raiseGeneration(heldGeneration(h.topics)); err != nil {
+	if err := h.startAbove(heldGeneration(h.topics)); err != nil {
 		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
 	}
 	h.Me.Publish(h.cfg.Liveness.BeatInterval)
@@ -152,6 +152,16 @@ func (h *Holder) raiseGeneration(above gossipstate.Generation) error {
 	return nil
 }
 
+// startAbove is raiseGeneration before the first publication. It takes a random step, because a node that loses its store
+// twice while its clock is behind would otherwise use one generation for two states.
+func (h *Holder) startAbove(above gossipstate.Generation) error {
+	const maxStep = 1 << 16
+	if above >= h.Me.Generation && above < math.MaxUint64-maxStep {
+		above += gossipstate.Generation(h.rng.IntN(maxStep))
+	}
+	return h.raiseGeneration(above)
+}
+
 // heldGeneration returns the highest generation among this node's own copies, including those from peers. A node that lost its
 // store must exceed it.
 func heldGeneration(topics map[string]*Topic) gossipstate.Generation {
@@ -227,7 +237,7 @@ func (h *Holder) exceedForgotten(g gossipstate.Generation, now time.Time) {
 	switch {
 	case g <= h.Me.Generation, g-h.Me.Generation > maxClaimedLead:
 	case !h.Me.Published:
-		_ = h.raiseGeneration(g) // the next hello repeats the claim
+		_ = h.startAbove(g) // the next hello repeats the claim
 	case h.Me.MayMoveAbove(g) && h.raiseGeneration(g) == nil:
 		h.Me.Moved = true
 		h.renewChain(now)

@@ -45,8 +45,9 @@ func (k fetchKey) compare(other fetchKey) int {
 // recoveryState is what the node knows of recoveries in progress.
 type recoveryState struct {
 	fetches map[fetchKey]bool
-	missing map[fetchKey]wire.Want // lost states that connected peers showed before the node was checked
-	blocked map[string]error       // by topic: why the last merge failed
+	missing map[fetchKey]wire.Want    // lost states that connected peers showed before the node was checked
+	blocked map[string]error          // by topic: why the last merge failed
+	senders map[string]gossipstate.ID // by topic; see awaitsSender
 	retryAt time.Time
 	holders map[gossipstate.ID]*lostHolder
 
@@ -57,7 +58,8 @@ type recoveryState struct {
 
 func newRecoveryState() recoveryState {
 	return recoveryState{
-		fetches: map[fetchKey]bool{}, missing: map[fetchKey]wire.Want{}, blocked: map[string]error{}, holders: map[gossipstate.ID]*lostHolder{},
+		fetches: map[fetchKey]bool{}, missing: map[fetchKey]wire.Want{}, blocked: map[string]error{},
+		senders: map[string]gossipstate.ID{}, holders: map[gossipstate.ID]*lostHolder{},
 	}
 }
 
@@ -128,14 +130,41 @@ func (h *Holder) collectLost(tt *Topic, v *wire.Verified, a Arrival, now time.Ti
 	case outcome == gossipstate.Gap:
 		h.fetchOwn(tt, a.From)
 	case outcome == gossipstate.Applied:
+		if _, waiting := h.recovery.senders[tt.Name]; !waiting {
+			h.recovery.senders[tt.Name] = a.From
+		}
 		err = h.mergeLost(tt, now)
 	}
 	return outcome, err
 }
 
+// awaitsSender reports whether a merge waits for the first sync with the peer that has sent the lost state. That sync
+// brings the other owners' writes on which the lost ones were based, and those that have replaced them.
+func (h *Holder) awaitsSender(tt *Topic, now time.Time) bool {
+	l := h.links[h.recovery.senders[tt.Name]]
+	if l == nil || tt.Name == wire.Members || now.Sub(l.since) >= RumorHold {
+		return false
+	}
+	_, isMember := h.Members().State.Item(l.Owner) // a sync brings nothing of an owner that is still unknown or forgotten
+	return !isMember || l.SyncedAt(tt).IsZero()
+}
+
+// mergeAwaited merges the lost states that need no longer wait for their senders.
+func (h *Holder) mergeAwaited(now time.Time) {
+	for _, tt := range h.all {
+		if _, waiting := h.recovery.senders[tt.Name]; waiting {
+			_ = h.mergeLost(tt, now) // RecoveryBlocked reports it
+		}
+	}
+}
+
 // mergeLost merges the lost states that wait on tt into this node's own, once it has published itself. After an error they go on
 // waiting, and peers keep their copies.
 func (h *Holder) mergeLost(tt *Topic, now time.Time) error {
+	if h.awaitsSender(tt, now) {
+		return nil
+	}
+	delete(h.recovery.senders, tt.Name)
 	if !h.Me.Writable() {
 		return nil
 	}
@@ -162,8 +191,9 @@ func (h *Holder) merge(tt *Topic, lost *gossipstate.State, now time.Time) error 
 	if err := h.SignSalvaged(tt, now); err != nil {
 		return err
 	}
+	started := slices.MinFunc([]time.Time{h.beganWall, h.env.Wall(h.began)}, time.Time.Compare)
 	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), lost, h.env.Sign,
-		h.env.Wall(h.began), h.env.Wall(now), h.Life.ForgetBefore(now))
+		started, h.env.Wall(now), h.Life.ForgetBefore(now))
 	if err != nil {
 		return err
 	}
@@ -226,6 +256,7 @@ func (h *Holder) maintainRecovery(now time.Time) {
 			_ = h.mergeLost(tt, now) // RecoveryBlocked reports it
 		}
 	}
+	h.mergeAwaited(now)
 	h.pruneMissing()
 	for _, key := range slices.SortedFunc(maps.Keys(h.recovery.missing), fetchKey.compare) {
 		h.fetchOwn(h.topics[key.topic], key.peer)
@@ -240,7 +271,8 @@ func (h *Holder) maintainRecovery(now time.Time) {
 func (h *Holder) HoldsRumors(tt *Topic, now time.Time) bool {
 	r := &h.recovery
 	h.pruneMissing()
-	if r.checked = r.checked || r.synced && len(r.fetches) == 0 && len(r.missing) == 0; r.checked || !h.keepsLineage(tt.Name) {
+	recovering := len(r.fetches)+len(r.missing)+len(r.senders) > 0
+	if r.checked = r.checked || (r.synced && !recovering); r.checked || !h.keepsLineage(tt.Name) {
 		return false
 	}
 	if h.randomLink(func(*Link) bool { return true }) == nil {
@@ -251,7 +283,7 @@ func (h *Holder) HoldsRumors(tt *Topic, now time.Time) bool {
 		r.holdSince = now
 	}
 	hold := RumorHold
-	if len(r.missing) > 0 {
+	if len(r.missing)+len(r.senders) > 0 {
 		hold = FetchHold
 	}
 	r.checked = now.Sub(r.holdSince) >= hold
@@ -261,6 +293,7 @@ func (h *Holder) HoldsRumors(tt *Topic, now time.Time) bool {
 // syncedFully follows a sync of all topics that has ended well.
 func (h *Holder) syncedFully(now time.Time) {
 	h.recovery.synced = true
+	h.mergeAwaited(now)
 	if h.Me.Published { // otherwise the accusations are not loaded yet
 		h.Transitions(h.Live.Synced(now))
 	}
