@@ -181,6 +181,7 @@ func (c *checker) changed(p *process, events []gossipstate.Event, cause holder.C
 		case e.Kind == gossipstate.EventDelete && was.asCopy && list != nil && list.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
 			c.dropRevoked(p.node, e.Key)
+			c.excuseUnverified(was.value, list)
 		case e.Kind == gossipstate.EventDelete && isRevoked(list, e.Old.Author()):
 			// The list that admits the author again may not have reached this node.
 			c.note(e.Key, "  n%d drops the value of a revoked author", p.node.index)

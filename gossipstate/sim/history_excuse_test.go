@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 // exception names a row of the table of exceptions.
@@ -125,6 +127,14 @@ func (c *checker) excuseRevoked(n *node) {
 	for _, w := range c.valuesBy(n) {
 		w.revoked = true
 		c.allowLoss(w, authorRevoked)
+	}
+}
+
+// excuseUnverified excuses w once the last member has dropped it as the unverified copy of a revoked keeper.
+func (c *checker) excuseUnverified(w *write, list *gossipstate.Access) {
+	has := func(n *node) bool { return !n.follows && list.Member(n.id) && c.memory[n][w.key].received[w] }
+	if !slices.ContainsFunc(c.s.nodes, has) {
+		c.allowLoss(w, onlyCopyLost)
 	}
 }
 

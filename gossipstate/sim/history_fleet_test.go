@@ -82,6 +82,7 @@ func (f *fleet) settle() {
 	}
 	f.unloadAll()
 	f.wait(day + day/4)
+	f.awaitFollowerExpiry()
 	if f.s.violation != nil {
 		return
 	}
@@ -96,6 +97,19 @@ func (f *fleet) settle() {
 		f.checkWriteSpreads(n)
 	}
 	f.round++
+}
+
+// awaitFollowerExpiry gives followers the documented time to hide the values that have just expired.
+func (f *fleet) awaitFollowerExpiry() {
+	until := f.s.Now()
+	for _, n := range f.readers() {
+		for _, r := range f.memory[n] {
+			if n.follows && r.value != nil && r.value.expires <= f.s.Now() {
+				until = max(until, r.value.expires+policy.FollowerLag+policy.MaintainEvery)
+			}
+		}
+	}
+	f.wait(until - f.s.Now())
 }
 
 // noteSurvivor corrects the snapshots from a time when an exception hid the value on which all nodes now agree. That value

@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -83,7 +84,12 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 		return false
 	}
 	shown := t.state.Get(r.Entry.Key)
-	return beatsNewer(r, shown) && writeOf(shown).CompareOrigin(first) > 0
+	if shown.Entry == nil || !succeeds(r, shown) || writeOf(shown).CompareOrigin(first) <= 0 {
+		return false
+	}
+	// A node whose clock is behind gives its write the time of the one that it replaces.
+	shownFirst, _ := writeOf(shown).BeforeRaise()
+	return cmp.Or(cmp.Compare(shownFirst.Time(), first.Time()), shownFirst.CompareOrigin(first)) > 0
 }
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
@@ -195,6 +201,17 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 	for _, p := range t.pinsWhere(pin.hasDispute) {
 		if p.dispute.ground == unchecked && slices.ContainsFunc(t.disputed(p), holds) {
 			t.dismissJudges(p, func(id wire.ID) bool { return id == judge || judge == p.Owner })
+		}
+	}
+}
+
+// concedeForbidden ends the disputes about unchecked writes that new write rules are about to hide. Only a write that
+// this node shows is pinned and adopted, and peers still refuse it if it is obsolete.
+func (t *topic) concedeForbidden() {
+	forbidden := func(r gossipstate.Record) bool { return !t.permits(r.Owner, r.Entry.Key) }
+	for _, p := range t.pinsWhere(pin.hasDispute) {
+		if p.dispute.ground == unchecked && t.mayWrite(p.Entry.Key) && slices.ContainsFunc(t.disputed(p), forbidden) {
+			t.endDispute(p)
 		}
 	}
 }

@@ -74,6 +74,7 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 			}
 		}
 		honored := func(r gossipstate.Record) bool { return list.Honors(r.Owner, r.Entry.Key) }
+		t.concedeForbidden()
 		t.protectSuccessors(old, list)
 		t.pins.ruling = true
 		t.pinning(honored, func() { t.emit(t.state.SetWriters(list.Writers()), Access) })

@@ -51,7 +51,7 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 		return true
 	}
 	pending := slices.DeleteFunc(t.activeHolders(), func(id wire.ID) bool {
-		return id == c.digest.Owner || t.access.ReadOnly(id) || t.progress[id].upTo.After(later(c.since, t.accessAt))
+		return t.access.ReadOnly(id) || t.progress[id].upTo.After(later(c.since, t.accessAt))
 	})
 	for _, w := range c.writes {
 		mayEnd := func(id wire.ID) bool { return t.mayEnd(id, w.Record) }
@@ -122,6 +122,9 @@ func (t *topic) isObsolete(w *sourced) bool {
 // overwrittenWithoutRight reports whether w has left its copy for a value that a write rule hides. That replaces nothing
 // until a permitted writer adopts it.
 func (t *topic) overwrittenWithoutRight(w *sourced) bool {
+	if coveredBy(t.receipts.marks[w.source.Owner], w) != noEvidence {
+		return false // it was decided when that copy was dropped
+	}
 	next := t.state.GetOwned(w.source.Owner, w.Entry.Key)
 	return next.Live() && !t.permits(next.Owner, w.Entry.Key) && succeeds(next, w.Record)
 }
@@ -129,7 +132,7 @@ func (t *topic) overwrittenWithoutRight(w *sourced) bool {
 // holdsUnshown reports whether a copy has r, and only a write rule or a dispute keeps it from being shown.
 func (t *topic) holdsUnshown(r gossipstate.Record) bool {
 	id := idOf(r)
-	held := slices.DeleteFunc(t.state.Hidden(r.Entry.Key), func(other gossipstate.Record) bool { return !other.Live() })
+	held := slices.DeleteFunc(t.state.Hidden(r.Entry.Key), gossipstate.Record.Withdrawn)
 	if p := t.pins.byKey[r.Entry.Key]; p.hasDispute() && p.dispute.ground != ownObsolete {
 		held = append(held, t.disputed(p)...)
 	}
@@ -161,10 +164,13 @@ func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
 	})
 }
 
-// predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires, and may name no
-// source. An error would only let a newer, concurrent value win.
+// predatesMark recognizes a tombstone by its time, if it may lack its source or its author's marks have been
+// discounted. An error would only let a newer, concurrent value win.
 func (t *topic) predatesMark(w origin.Write) bool {
-	return slices.ContainsFunc(t.receipts.marks[w.Author], func(m mark) bool { return w.Time() <= m.Newest })
+	lacksSource := w.Ending() == origin.Lapsed || (w.Copy && w.Source().Version == 0)
+	return slices.ContainsFunc(t.receipts.marks[w.Author], func(m mark) bool {
+		return w.Time() <= m.Newest && (lacksSource || m.Version == 0)
+	})
 }
 
 func (t *topic) isRevoked(owner wire.ID) bool {

@@ -178,10 +178,20 @@ func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
 
 // pinning runs a change that is not an update. It pins the values for which keeps is false only as tombstones.
 func (t *topic) pinning(keeps func(gossipstate.Record) bool, change func()) {
+	held := t.pinsWhere(t.isHeld)
 	t.pins.keeps = keeps
 	change()
 	t.pins.keeps = nil
+	for _, was := range held {
+		if p, pinned := t.pins.byKey[was.Entry.Key]; pinned && !t.isHeld(p) && keeps(p.Record) {
+			p.kind = orphaned
+			t.setPin(p, Synced)
+		}
+	}
 }
+
+// isHeld reports whether p is still among the entries of the merged view, as in a dispute.
+func (t *topic) isHeld(p pin) bool { return slices.Contains(t.state.Writers(p.Entry.Key), p.Record) }
 
 // stampPins completes the pins that the latest change has made. former is the digest of the copy that it has replaced, if
 // any. A pinned tombstone is always to be adopted. stampPins reports whether the change has pinned a value.

@@ -234,10 +234,12 @@ const (
 
 func (t *topic) received(w *sourced) evidence {
 	id := idOf(w.Record)
-	if t.receipts.isUndecided(id) {
+	switch _, extra := t.receipts.extra[id]; {
+	case t.receipts.precedesLastWrite(id, t.wall()):
+		return certain
+	case t.receipts.isUndecided(id):
 		return noEvidence
-	}
-	if _, extra := t.receipts.extra[id]; extra || t.receipts.precedesLastWrite(id, t.wall()) {
+	case extra:
 		return certain
 	}
 	return t.covered(w)

@@ -143,9 +143,11 @@ func (e *Engine) MustSave() bool { return e.mustSave }
 // Recovering reports a change that merges lost writes of this node, before it is stored.
 func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) {
 	e.now = now
+	t := e.topics[name]
+	e.Arriving(name, &wire.Update{Digest: p.Digest(), Entries: p.Changed()}, Arrival{Recovered: true}, now)
 	for _, entry := range p.Changed() {
 		if entry.Tombstone {
-			e.topics[name].protect(entry.Key)
+			t.protect(entry.Key)
 		}
 	}
 }
@@ -162,8 +164,8 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 	}
 }
 
-// protectSuccessors stores the successors of the values that new write rules hide. An authority stores the rules at once,
-// but other owners' writes only with the next batch, so after a crash those keys would read as deleted.
+// protectSuccessors stores the successors of the entries that new write rules hide. An authority stores the rules at once,
+// but other owners' writes only with the next batch, so after a crash those keys would read as deleted or go back.
 func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 	if old == nil || list.Writers() == nil || !list.Authority(t.cfg.Self) {
 		return
@@ -171,7 +173,7 @@ func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 	for _, item := range t.state.Items() {
 		for _, r := range t.state.Contested(item.Owner) {
 			key := r.Entry.Key
-			if r.Live() && old.Writers().Allow(r.Owner, key) && !list.Writers().Allow(r.Owner, key) {
+			if old.Writers().Allow(r.Owner, key) && !list.Writers().Allow(r.Owner, key) {
 				t.protect(key)
 			}
 		}
@@ -181,16 +183,19 @@ func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 // protect stores the entry that readers see under key, because a change of this node ends or hides its predecessor.
 // That change is stored at once, and the successor or the pin only with the next batch.
 func (t *topic) protect(key string) {
-	shown := t.state.Get(key)
-	if !t.cfg.Trusted || shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
+	if !t.cfg.Trusted {
 		return
+	}
+	t.pins.changed, t.mustSave = true, true
+	shown := t.state.Get(key)
+	if shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
+		return // the gap is stored instead
 	}
 	if _, pinned := t.pins.byKey[key]; !pinned {
 		d, _, _ := t.state.Digest(shown.Owner)
 		put(&t.pins.ended, key, t.newPin(shown, orphaned, &d))
 		t.pins.endedAt = t.now
 	}
-	t.pins.changed, t.mustSave = true, true
 }
 
 // Erase makes the next Save delete the records of a topic that Join has just emptied.

@@ -31,6 +31,7 @@ type reviews struct {
 	closed   map[wire.ID]wire.Version // gaps that stay in the store until the copies that closed them are there too
 	gapsAt   time.Time                // when the latest was opened
 	reported map[wire.ID]time.Time    // when each holder's report was last taken, while a review is urgent
+	ahead    map[wire.ID]time.Time    // when a holder's latest report named writes that this node could not get
 	latest   time.Time                // when any holder last reported, whether or not this node could take it
 	synced   time.Time                // when this node last fetched the topic from a holder
 	taken    []uint64                 // the checksums of the latest sets of marks that peers have reported
@@ -89,7 +90,7 @@ func (t *topic) needsReview() bool {
 func (t *topic) requestReview() {
 	r := &t.reviews
 	if !t.needsReview() {
-		r.reported = nil
+		r.reported, r.ahead = nil, nil
 		return
 	}
 	if !t.due(&r.nextSync, min(max(minReviewPause, t.now.Sub(r.urgentSince)/4), t.settleTime()/2)) {
@@ -186,6 +187,7 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	t := e.topics[name]
 	e.followProgress(r.lagging)
 	t.confirmDisputed(peer, r)
+	put(&t.reviews.ahead, peer, now)
 	if t.reviews.latest = now; r.partial || len(e.Lacking(name, r)) > 0 {
 		return
 	}
@@ -193,10 +195,11 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	theirs.peer = peer
 	t.inheritGaps(r)
 	if !r.unadopted {
+		delete(t.reviews.ahead, peer)
 		put(&t.reviews.reported, peer, now)
 		t.closeGaps(theirs.witnesses)
-		t.inheritMarks(peer, r)
 	}
+	t.inheritMarks(peer, r)
 	t.endReviewedPins(theirs)
 	if e.cfg.Follower {
 		t.followDrops(theirs)

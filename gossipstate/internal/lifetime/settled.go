@@ -166,10 +166,14 @@ func (t *topic) activeHolders() (holders []wire.ID) {
 	return holders
 }
 
-// haveHadTurn reports whether each of holders has reported since the given time, or has been in touch for settleTime.
+// haveHadTurn reports whether each of holders has reported since the given time, or has been in touch for settleTime
+// without showing that it is ahead.
 func (t *topic) haveHadTurn(holders []wire.ID, since time.Time) bool {
 	return !slices.ContainsFunc(holders, func(id wire.ID) bool {
-		return t.reviews.reported[id].Before(since) && t.progress[id].upTo.Before(since)
+		if !t.reviews.reported[id].Before(since) {
+			return false
+		}
+		return t.progress[id].upTo.Before(later(since, t.reviews.ahead[id]))
 	})
 }
 
