@@ -144,9 +144,20 @@ func (m *threeWay) entry(key string) Entry {
 		return *theirs
 	case m.oursIsLater(ours, theirs):
 		return m.overriding(ours, theirs)
+	case m.adoptedSuccessor(ours, theirs):
+		return *ours
 	default:
 		return m.overriding(theirs, ours)
 	}
+}
+
+// adoptedSuccessor reports whether ours is another author's write that beats theirs, and that was probably adopted in its
+// place. The time of a copy does not show when it was signed.
+func (m *threeWay) adoptedSuccessor(ours, theirs *Entry) bool {
+	owner := m.theirs.digest.Owner
+	w := origin.Of(owner, ours)
+	mayBeAncestor := m.theirs.digest.Generation <= historyOf(&m.ours.digest).trimmed && theirs.Version < ours.Version
+	return mayBeAncestor && w.Author != owner && w.CompareOrigin(origin.Of(owner, theirs)) > 0
 }
 
 // nameSource makes a merged entry name the commit that first signed it. By its new version alone, a node that has seen
@@ -232,10 +243,6 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	case w.Copy && w.Ending() == origin.Freed && w.Clock > lost.Clock: // the value that it has withdrawn had beaten loser
 	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
 		return *loser
-	case m.guarded && lost.Author != owner && lost.Ending() != origin.Freed: // no clock is raised above another author's write
-		if w.CompareOrigin(lost) < 0 {
-			return *loser
-		}
 	case e.Clock > loser.Clock:
 	case m.replaced(winner, loser) && loser.Clock > e.Clock:
 		return *loser

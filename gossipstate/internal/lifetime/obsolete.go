@@ -51,6 +51,9 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 		return true
 	}
 	pending := slices.DeleteFunc(t.activeHolders(), func(id wire.ID) bool {
+		if id == c.digest.Owner && t.now.Sub(t.lastHeard(id)) > t.settleTime() {
+			return true // only a running owner withdraws the write by itself
+		}
 		return t.access.ReadOnly(id) || t.progress[id].upTo.After(later(c.since, t.accessAt))
 	})
 	for _, w := range c.writes {

@@ -198,8 +198,8 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 		delete(t.reviews.ahead, peer)
 		put(&t.reviews.reported, peer, now)
 		t.closeGaps(theirs.witnesses)
+		t.inheritMarks(peer, r)
 	}
-	t.inheritMarks(peer, r)
 	t.endReviewedPins(theirs)
 	if e.cfg.Follower {
 		t.followDrops(theirs)
@@ -377,7 +377,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			// The peer will adopt it or its successor.
 		case pinnedThere && p.kind != replaced:
 			// The peer waits too, and may know of a writer that has no room for it yet.
-		case p.kind != replaced && !t.mayWrite(key) && (hadTurn(key, p.since) || t.ownWriteHadTurn(p)) && !t.hidesUnknown(p, theirs):
+		case p.kind != replaced && !t.mayWrite(key) && (hadTurn(key, p.since) || t.presentWritersHadTurn(p)) && !t.hidesUnknown(p, theirs):
 			if p.Live() {
 				lost = append(lost, key)
 			}

@@ -39,7 +39,7 @@ func (p progress) settled() time.Time { return later(p.upTo, p.newAfter) }
 // horizon summarizes the progress of the holders of a topic.
 type horizon struct {
 	settled time.Time // changes from before this are settled
-	others  bool      // the topic has another holder
+	others  bool      // the topic has another holder that is not forgotten
 }
 
 // updateHorizons examines the members, a few times per settleTime.
@@ -55,7 +55,7 @@ func (e *Engine) updateHorizons() {
 		h := horizon{settled: own}
 		for id, p := range e.progress {
 			if !e.node.Lacks(id, t.name) {
-				h.settled, h.others = earlier(h.settled, p.settled()), true
+				h.settled, h.others = earlier(h.settled, p.settled()), h.others || !e.Remembers(id)
 			}
 		}
 		t.horizon = h
@@ -198,19 +198,16 @@ func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
 }
 
-// ownWriteHadTurn is like writersHadTurn for a write of this node. It does not wait for writers that were gone before,
-// nor for forgotten ones once the value has expired.
-func (t *topic) ownWriteHadTurn(p pin) bool {
-	if p.Author() != t.cfg.Self {
-		return false
-	}
+// presentWritersHadTurn is like writersHadTurn, without some that are gone. A value that has expired or was revoked does
+// not wait for forgotten writers, nor a write of this node for those that were gone before.
+func (t *topic) presentWritersHadTurn(p pin) bool {
 	_, writers, _ := t.ruleFor(p.Entry.Key)
 	longBefore := t.writtenAt(&wire.Entry{Written: writeOf(p.Record).Time()}).Add(-t.settleTime())
 	writers = slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
 		if t.Remembers(id) { // it is forgotten, and may never return
 			return writeOf(p.Record).Ending() == origin.Lapsed
 		}
-		return !t.lastHeard(id).IsZero() && t.lastHeard(id).Before(longBefore)
+		return p.Author() == t.cfg.Self && !t.lastHeard(id).IsZero() && t.lastHeard(id).Before(longBefore)
 	})
 	return t.progressOfAll(writers).After(later(p.since, t.accessAt))
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -157,7 +158,16 @@ func (t *topic) isDeadBranch(ours keeper.Notice, heard time.Time, claims []signe
 	if t.now.Sub(heard) <= t.cfg.ForgetAfter || t.now.Sub(t.started) < t.settleTime() {
 		return false
 	}
-	return slices.ContainsFunc(claims, func(n signedNotice) bool { return n.Topic == t.name && n.Generation > ours.Generation })
+	d, _, _ := t.state.Digest(ours.Owner)
+	return slices.ContainsFunc(claims, func(n signedNotice) bool {
+		switch {
+		case n.Topic != t.name:
+			return false
+		case t.cfg.Follower && n.Generation < ours.Generation: // it cannot pass on its later generation either
+			return !gossipstate.Includes(&d, n.Generation, n.Version)
+		}
+		return n.Generation > ours.Generation
+	})
 }
 
 // mustClaim reports whether this node lists a needed copy. One live member's notice is enough. Of several, the smallest

@@ -415,12 +415,13 @@ func (m *network) review(self, from uint8) bool {
 	if self == from || n.ruled != peer.ruled || !m.holdsAll(n, peer) {
 		return false
 	}
-	before := *n
-	n.inheritGaps(peer)
-	// An orphan may be a successor, so a peer is no witness until it has adopted it.
-	if unadopted := peer.permits(from) && slices.ContainsFunc(peer.pins[:], m.isOrphan); !unadopted {
-		m.closeGaps(n, from)
+	for _, p := range peer.pins {
+		if m.isOrphan(p) && peer.permits(from) {
+			return false // it may be a successor, and has yet to be adopted
+		}
 	}
+	before := *n
+	m.closeGaps(n, from)
 	m.inheritMarks(n, peer)
 	for key, p := range n.pins {
 		if p.write != 0 && !n.stale() && m.isEnded(n, peer, p) {
@@ -443,6 +444,7 @@ func (m *network) unpin(n *node, key uint8) {
 
 func (m *network) closeGaps(n *node, from uint8) {
 	peer := &m.nodes[from]
+	n.inheritGaps(peer)
 	n.reported.add(id(from))
 	missing := 0
 	for owner := range m.size {
