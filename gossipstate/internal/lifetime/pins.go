@@ -70,7 +70,8 @@ func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 		return gossipstate.Record{}
 	}
 	if shown.Live() && !t.stillValid(shown) {
-		if winner.Entry == nil && !t.expired(shown.Entry) && !t.absenteeMayHavePredecessor(shown) {
+		mayHide := winner.Entry != nil || t.hidesOlder(shown) || t.absenteeMayHavePredecessor(shown)
+		if !mayHide && !t.expired(shown.Entry) {
 			return gossipstate.Record{} // otherwise a revoked member could leave any number of tombstones to adopt
 		}
 		shown = t.tombstoneOf(shown)
