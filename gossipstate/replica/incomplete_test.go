@@ -71,6 +71,34 @@ func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
 	})
 }
 
+func TestARejectedCopyCountsUntilAllItsHoldersHaveBeenAwayForForgetAfter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const forgetAfter = 3 * time.Minute
+		c := newCluster(t)
+		// Nobody adopts the writer's keys, so it is never forgotten.
+		config := withConfig(func(cfg *Config) { cfg.Keep, cfg.Liveness.ForgetAfter = false, forgetAfter })
+		writer, other, full := c.start(config), c.start(config), c.start(config)
+		c.connect(full, writer)
+		c.connect(other, writer)
+		c.connect(full, other)
+		writer.set(t, "small", "fits")
+		time.Sleep(time.Minute)
+		full.limitMemory(t, 100_000)
+		writer.large(t, "doc/", 3)
+		time.Sleep(time.Minute)
+
+		writer.kill()
+		for range 4 * forgetAfter / time.Second {
+			time.Sleep(time.Second)
+			require.Len(t, full.room(t).Refused, 1, "another holder still has the copy")
+		}
+
+		other.kill()
+		within(t, forgetAfter+time.Minute, "it no longer lacks the copy", func() bool { return len(full.room(t).Refused) == 0 })
+		require.Equal(t, "fits", full.get(t, "small"))
+	})
+}
+
 func TestAReplicaIsNotCurrentWhileACopyExceedsItsLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

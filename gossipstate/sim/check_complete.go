@@ -44,12 +44,26 @@ func (p *process) hasForgotten(r rejection) bool {
 	return p.Refusal(p.Members(), &wire.Update{Digest: r.digest}, holder.Arrival{}, p.s.now()) != ""
 }
 
+// holdersAreAway reports whether the owner of r has been silent for ForgetAfter, and no node that p can reach has r. That is
+// the documented exception "Only holder away".
+func (p *process) holdersAreAway(r rejection) bool {
+	if !slices.Contains(p.Live.ForgetCandidates(p.s.now()), r.digest.Owner) {
+		return false
+	}
+	return !slices.ContainsFunc(p.links, func(l *link) bool {
+		return l != nil && l.peer.proc != nil && !p.s.separated(p.node, l.peer) && l.peer.proc.covers(r)
+	})
+}
+
 // checkComplete fails the run if p is current without a rejected update that a running node has. An update no longer counts
 // once its owner has been removed, or the holders have dropped it and adopted its values.
 func (p *process) checkComplete() {
 	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
 		owner := p.s.byID[r.digest.Owner]
-		return p.covers(r) || p.Life.HasMark(r.topic, &r.digest) || p.hasForgotten(r) || !p.admits(owner)
+		if p.covers(r) || p.Life.HasMark(r.topic, &r.digest) {
+			return true
+		}
+		return p.hasForgotten(r) || p.holdersAreAway(r) || !p.admits(owner)
 	})
 	for _, r := range p.rejections {
 		if p.Contacts()[r.topic].State != contact.Current {

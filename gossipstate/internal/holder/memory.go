@@ -42,7 +42,7 @@ const (
 	// starts again if peers still offer the same copy. Guess.
 	RejectedFor = 5 * time.Minute
 	// LackingFor is how long a copy is reported as lacking after its last rejection, unless it is a member's and
-	// still does not fit.
+	// still does not fit; see isAbandoned.
 	LackingFor = 3 * RejectedFor
 	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now.
 	// The delay doubles each time, up to RejectedFor. Guess.
@@ -73,6 +73,7 @@ type lackingCopy struct {
 	digest  gossipstate.Digest // the newest one that was rejected
 	from    gossipstate.ID
 	at      time.Time
+	seen    time.Time     // when a peer last showed that it has the copy
 	retry   time.Duration // see changedRetry
 	evicted bool          // it was held, and made space for another
 	proven  bool          // see Holder.proven; it stays set if the owner stops
@@ -233,6 +234,7 @@ func (m *memoryBudget) reject(h *Holder, tt *Topic, c lackingCopy) {
 	}
 	if known || len(m.lacking) < h.share(key.Owner, maxRejected) {
 		c.retry = max(old.retry, changedRetry)
+		c.seen = c.at
 		c.proven = old.proven || h.proven(key.Owner)
 		m.lacking[key], m.exceeded = c, true
 	}
@@ -251,12 +253,29 @@ func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstat
 		case unwanted(tt, &c.digest):
 			delete(m.rejected, key) // its owner may be admitted again
 			return true
+		case m.isAbandoned(h, &c, now):
+			delete(m.rejected, key)
+			return true
 		case h.IsMember(key.Owner) && !h.Fits(tt, &c.digest):
 			return false
 		}
 		return now.Sub(c.at) > LackingFor
 	})
 	m.exceeded = len(m.lacking) > 0
+}
+
+// isAbandoned reports whether all nodes that have c have been away for Liveness.ForgetAfter. Its owner would usually be
+// forgotten by then, but a trusted network keeps an owner whose keys nobody can adopt.
+func (m *memoryBudget) isAbandoned(h *Holder, c *lackingCopy, now time.Time) bool {
+	return now.Sub(c.seen) > m.forgetAfter && slices.Contains(h.Live.ForgetCandidates(now), c.digest.Owner)
+}
+
+// setSeen records when a peer last had a lacking copy.
+func (m *memoryBudget) setSeen(key policy.Key, at time.Time) {
+	if c, lacking := m.lacking[key]; lacking {
+		c.seen = at
+		m.lacking[key] = c
+	}
 }
 
 // copyRequest is a copy to pull, and the peer that offered it.
@@ -290,6 +309,7 @@ func (h *Holder) expireRejected(now time.Time) {
 	for _, key := range m.lackingByAge(h) {
 		if r, c := m.rejected[key], m.lacking[key]; r.offered && now.After(r.until) {
 			h.reserveMemory(h.topics[key.Topic], &c.digest, Arrival{From: c.from}, now)
+			m.setSeen(key, c.seen) // no peer has sent it this time
 		}
 	}
 	maps.DeleteFunc(m.rejected, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
@@ -301,12 +321,16 @@ func (m *memoryBudget) retryChanged(topic string, offered []wire.Item, now time.
 	for _, item := range offered {
 		key := policy.Key{Topic: topic, Owner: item.Owner}
 		c, lacking := m.lacking[key]
-		newer := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version)) > 0
-		if lacking && newer && now.Sub(c.at) >= c.retry {
+		order := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version))
+		if !lacking || order < 0 {
+			continue
+		}
+		if order > 0 && now.Sub(c.at) >= c.retry {
 			c.retry = min(2*c.retry, RejectedFor)
-			m.lacking[key] = c
 			delete(m.rejected, key)
 		}
+		c.seen = now
+		m.lacking[key] = c
 	}
 }
 
@@ -352,18 +376,19 @@ func (r rejectedCopies) filterWants(topic string, wants []wire.Want) []wire.Want
 }
 
 // filterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered. It modifies hashes.
-func (r rejectedCopies) filterHashes(topic string, k *reconcile.Sketch, hashes []uint64) []uint64 {
+func (m *memoryBudget) filterHashes(topic string, k *reconcile.Sketch, hashes []uint64, now time.Time) []uint64 {
 	keys := map[uint64]policy.Key{}
-	for key, c := range r {
+	for key, c := range m.rejected {
 		if key.Topic == topic {
 			keys[k.Hash(&c.item)] = key
 		}
 	}
 	return slices.DeleteFunc(hashes, func(hash uint64) bool {
-		c, rejected := r[keys[hash]]
+		c, rejected := m.rejected[keys[hash]]
 		if rejected {
 			c.offered = true
-			r[keys[hash]] = c
+			m.rejected[keys[hash]] = c
+			m.setSeen(keys[hash], now)
 		}
 		return rejected
 	})

@@ -314,7 +314,7 @@ func (c *Comparison) TakeHashes(answer *wire.SyncHashes) error {
 func (c *Comparison) difference(k *reconcile.Sketch) *wire.SyncItems {
 	h, topic := c.s.h, c.tt.Name
 	items := slices.DeleteFunc(k.Items(c.onlyOurs), func(it wire.Item) bool { return h.memory.rejected.has(topic, it.Owner) })
-	items, lacking := withoutRefused(c.refused, k, items, h.memory.rejected.filterHashes(topic, k, c.onlyTheirs))
+	items, lacking := withoutRefused(c.refused, k, items, h.memory.filterHashes(topic, k, c.onlyTheirs, h.env.Now()))
 	if c.capacity > 0 {
 		c.capacity += len(c.onlyOurs) // that many of the peer's items may only replace older ones
 	}

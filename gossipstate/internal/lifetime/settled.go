@@ -198,8 +198,9 @@ func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
 }
 
-// presentWritersHadTurn is like writersHadTurn, without some that are gone. A value that has expired or was revoked does
-// not wait for forgotten writers, nor a write of this node for those that were gone before.
+// presentWritersHadTurn is like writersHadTurn, but does not wait for two kinds of writers:
+//   - forgotten writers, if the pinned value has expired or was revoked;
+//   - writers that were already gone when this node wrote the pinned value, because they cannot have received it.
 func (t *topic) presentWritersHadTurn(p pin) bool {
 	_, writers, _ := t.ruleFor(p.Entry.Key)
 	longBefore := t.writtenAt(&wire.Entry{Written: writeOf(p.Record).Time()}).Add(-t.settleTime())
