@@ -80,7 +80,11 @@ func (f *fleet) initialRoles(plan []string) []role {
 	some(len(roles)/3, func(r *role) { r.topics = append(r.topics, "some") })
 	some(3, func(r *role) { r.topics = append(r.topics, "few") })
 	if slices.Contains(plan, "upgrade") {
-		some(len(roles)/3, func(r *role) { r.release = []string{"0.2", "0.3", "0.4"}[f.rng.IntN(3)] })
+		releases, given := []string{"0.4", "0.3", "0.2"}, 0 // every run has all of them
+		some(len(roles)/3, func(r *role) {
+			r.release = releases[given%len(releases)]
+			given++
+		})
 	}
 	some(len(roles)/4, func(r *role) { r.worker = true })
 	some(len(roles)/2, func(r *role) { r.inRing = true })
