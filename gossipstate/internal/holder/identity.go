@@ -179,7 +179,7 @@ func heldGeneration(topics map[string]*Topic) gossipstate.Generation {
 //
 //   - A state that its own includes is an echo, unless it is a second history under the same version.
 //   - One of its generation or a later one was signed by another process with this key, or by this node before it lost its store
-//     and its clock went back. The node moves above it, once.
+//     and its clock went back. The node moves above it, unless the other process runs.
 //   - A state that it lacks becomes its own on a topic where it has nothing, and is merged on any other.
 func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
@@ -238,6 +238,7 @@ func (h *Holder) exceedForgotten(g gossipstate.Generation, now time.Time) {
 	case g <= h.Me.Generation, g-h.Me.Generation > maxClaimedLead:
 	case !h.Me.Published:
 		_ = h.startAbove(g) // the next hello repeats the claim
+	case h.Me.Moved: // the claim is unsigned, so a peer could repeat it for ever
 	case h.Me.MayMoveAbove(g) && h.raiseGeneration(g) == nil:
 		h.Me.Moved = true
 		h.renewChain(now)

@@ -79,9 +79,11 @@ func (s *Self) On(topic string, lineage bool) gossipstate.Self {
 // MayMoveAbove reports whether the process may answer a digest of its identity and of that generation, which it did not sign, by taking
 // a higher generation. If not, it must stop writing.
 //
-// It may do so once, which covers a lost store and a clock that went back. A second such digest means that another process does the
-// same. Of two such processes the younger stops: a generation counts 65,536 per second, so one that is exactly one above First was taken
-// in answer to it, by a process that was there before.
+// A node that has lost its store while its clock is behind may have to move several times, because its peers can hold the
+// digests of different earlier processes. A running process is recognized by its answer: a generation counts 65,536 per second, so
+// one that is exactly one above a generation of this process was taken in answer to it. Of two processes, the younger thus stops.
 func (s *Self) MayMoveAbove(generation gossipstate.Generation) bool {
-	return !s.Moved && generation != s.First+1
+	isAnswer := generation == s.Generation+1
+	bothMoved := s.Moved && generation == s.Generation
+	return !isAnswer && !bothMoved
 }

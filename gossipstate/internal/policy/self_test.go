@@ -20,13 +20,15 @@ func TestBeatsAreDueAtWholeMultiplesOfTheIntervalByTheWallClock(t *testing.T) {
 	require.EqualValues(t, 100, s.Beat(now.Add(time.Hour)))
 }
 
-func TestAProcessMovesAboveItsDuplicateOnceUnlessItIsTheYounger(t *testing.T) {
+func TestAProcessMovesAboveItsDuplicateUnlessItIsTheYounger(t *testing.T) {
 	s := Self{Generation: 1000}
 	require.False(t, s.Writable())
 	s.Publish(time.Second)
 	require.True(t, s.Writable())
 	require.True(t, s.MayMoveAbove(5000))
 	require.False(t, s.MayMoveAbove(1001), "an older process has moved above this one")
-	s.Moved = true
-	require.False(t, s.MayMoveAbove(5000))
+	s.Generation, s.Moved = 5001, true
+	require.True(t, s.MayMoveAbove(9000), "a peer has the digest of yet another earlier process")
+	require.False(t, s.MayMoveAbove(5002), "a running process has answered the move")
+	require.False(t, s.MayMoveAbove(5001), "another process has made the same move")
 }
