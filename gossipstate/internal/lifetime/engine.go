@@ -110,6 +110,7 @@ type topic struct {
 	reviews  reviews
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
+	loaded   map[wire.ID]wire.Version         // see noteLoaded
 
 	droppedTime   droppedTime
 	nextForget    time.Time
@@ -193,7 +194,11 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 		held, _ := t.state.Item(owner)
 		t.openGap(owner, held.Version)
 	}
-	if owner == e.cfg.Self && !a.Recovered {
+	if owner != e.cfg.Self {
+		return
+	}
+	t.noteRecovered(change)
+	if !a.Recovered {
 		t.protectFetched(change)
 	}
 }

@@ -84,6 +84,7 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	t.loadOwn()
 	if e.cfg.Trusted {
 		t.noteLastWrites()
+		t.noteLoaded()
 	}
 	return err
 }

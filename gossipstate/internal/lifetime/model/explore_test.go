@@ -38,6 +38,8 @@ var models = map[string]budget{
 	"a newcomer sees a new key":    {nodes: 2, keys: 1, writes: 3, collects: 1, drops: 1, newcomers: 1},
 	"a write rule":                 {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, rules: 1},
 	"behind an older delete":       {nodes: 3, keys: 1, writes: 4, collects: 2, drops: 1},
+	"restored behind a new key":    {nodes: 3, keys: 1, writes: 3, collects: 2, adopts: 1, drops: 2, snapshots: 1, restoredDisks: 1},
+	"restored beside a newcomer":   {nodes: 3, keys: 1, writes: 3, collects: 2, adopts: 1, drops: 1, snapshots: 1, restoredDisks: 1},
 	"retirement with adoption":     {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, deep: true},
 	"created again among three":    {nodes: 3, keys: 1, writes: 3, collects: 1, drops: 1, deep: true},
 	"a fourth node joins":          {nodes: 3, keys: 1, writes: 2, collects: 1, drops: 1, newcomers: 1, deep: true},
@@ -48,6 +50,16 @@ var models = map[string]budget{
 // the budget. Each leads towards a failure that the simulator has found.
 var openings = map[string][]string{
 	"behind an older delete": {"n1 sets k0", "n1 deletes k0", "n0 sets k0", "n2 fetches n0 from n0", "n2 deletes k0", "n2 drops n0"},
+	"restored behind a new key": {
+		"n1 sets k0", "n0 fetches n1 from n1", "n0 deletes k0", "n1 fetches n0 from n0", "n1 withdraws k0", "snapshot",
+		"n1 collects k0", "n0 fetches n1 from n1", "n0 collects k0", "n1 fetches n0 from n0", "n1 sets k0",
+		"n2 fetches n0 from n0", "n2 fetches n1 from n1",
+	},
+	"restored beside a newcomer": {
+		"n1 sets k0", "n2 fetches n1 from n1", "n2 deletes k0", "n1 fetches n2 from n2", "n1 withdraws k0", "snapshot",
+		"n1 collects k0", "n2 fetches n1 from n1", "n2 collects k0", "n1 fetches n2 from n2", "n1 sets k0",
+		"n2 fetches n1 from n1", "restore",
+	},
 }
 
 // restoredNode is the node whose disk is copied and restored.
@@ -364,7 +376,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		noRefusal: "adoption", noGaps: "a peer is no witness", noUndecided: "created again among three",
 		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
 		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
-		noOutlasting: "behind an older delete",
+		noOutlasting: "behind an older delete", noOutdated: "restored behind a new key",
 	} {
 		if models[model].deep && !*deep {
 			continue

@@ -95,6 +95,7 @@ const (
 	noStoredClock
 	noLastWrites
 	noOutlasting
+	noOutdated
 )
 
 // ruleWriter is the only node that the write rule permits.
@@ -495,12 +496,30 @@ func (m *network) learnRule(self uint8) bool {
 	return true
 }
 
-// restore starts a node from an older disk. It gets its own copy back from its peers, and needs no other rule.
+// restore starts a node from an older disk. It gets its own copy back from its peers.
 func (m *network) restore(self uint8, disk node) {
 	n := &m.nodes[self]
 	own := n.copies[self]
 	*n = disk
 	m.apply(n, self, own)
+	for _, e := range own.entries {
+		w := m.writes[e.write]
+		wasLost := w.author == self && w.version > disk.copies[self].version
+		if wasLost && m.isValue(e.write) && !e.withdrawn && m.flaw != noOutdated {
+			m.dropOutdated(self, e.write)
+		}
+	}
+}
+
+// dropOutdated removes the writes of a restored disk that beat w. The node wrote w later, so they had been dropped by then.
+func (m *network) dropOutdated(self uint8, w id) {
+	n, key := &m.nodes[self], m.writes[w].key
+	for owner, c := range n.copies {
+		if e := c.entries[key]; !e.withdrawn && m.beats(e.write, w) {
+			m.drop(self, uint8(owner))
+		}
+	}
+	n.pins[key] = pin{}
 }
 
 // crash starts a node from its last batch, and its own copy, which is always stored. The writes that its last writes
