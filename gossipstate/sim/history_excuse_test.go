@@ -104,9 +104,23 @@ func (f *fleet) isStranded(key string) bool {
 		return true
 	}
 	return slices.ContainsFunc(f.writes[key], func(w *write) bool {
-		// A revoked or expired value is no reason to disagree: all holders must treat it alike.
+		if !w.mayBeLost {
+			return false
+		}
+		if f.hasLostWriter(key) {
+			return true // only a pinned tombstone may be left of w
+		}
+		// Otherwise a revoked or expired value is no reason to disagree: all holders must treat it alike.
 		stillRevoked := w.firstExcuse == authorRevoked && !f.forgotten[w]
-		return w.mayBeLost && !stillRevoked && !f.hasExpired(w) && f.isStored(w, f.readers())
+		return !stillRevoked && !f.hasExpired(w) && f.isStored(w, f.readers())
+	})
+}
+
+// hasLostWriter reports whether a destroyed machine may still write key. Until it is retired, no node can tell it from one that
+// has adopted a write behind a partition.
+func (f *fleet) hasLostWriter(key string) bool {
+	return slices.ContainsFunc(f.writersOf(key, f.s.nodes), func(n *node) bool {
+		return f.isMember(n) && !slices.Contains(f.machines, n)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -198,16 +197,12 @@ func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
 }
 
-// presentWritersHadTurn is like writersHadTurn, but does not wait for two kinds of writers:
-//   - forgotten writers, if the pinned value has expired or was revoked;
-//   - writers that were already gone when this node wrote the pinned value, because they cannot have received it.
+// presentWritersHadTurn is like writersHadTurn, but does not wait for the writers that were already gone when this node
+// wrote p. They cannot have received it.
 func (t *topic) presentWritersHadTurn(p pin) bool {
 	_, writers, _ := t.ruleFor(p.Entry.Key)
 	longBefore := t.writtenAt(&wire.Entry{Written: writeOf(p.Record).Time()}).Add(-t.settleTime())
 	writers = slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
-		if t.Remembers(id) { // it is forgotten, and may never return
-			return writeOf(p.Record).Ending() == origin.Lapsed
-		}
 		return p.Author() == t.cfg.Self && !t.lastHeard(id).IsZero() && t.lastHeard(id).Before(longBefore)
 	})
 	return t.progressOfAll(writers).After(later(p.since, t.accessAt))
