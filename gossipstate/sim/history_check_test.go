@@ -40,6 +40,7 @@ type write struct {
 	withoutList bool     // its node had no access list yet, and so knew no write rule
 
 	revoked     bool      // with its author, which ends it like an expiry
+	unverified  bool      // some node has dropped it as the copy of a revoked keeper
 	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
 	firstExcuse exception // for the statistics
 }
@@ -291,7 +292,7 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 	switch {
 	case p.node.follows && fellBack && c.excuseOnlyHolderAway(p, was, now):
 		next = reading{}
-	case now == nil && c.mayEnd(was.value):
+	case now == nil && (c.mayEnd(was.value) || c.endsUnverifiedSuccessor(r, was)):
 		next.past = c.pastAfterDelete(was, r)
 	case p.node.follows && (now == nil || was.past[now]) && c.excuseOnlyHolderAway(p, was, now):
 		next = reading{value: now}

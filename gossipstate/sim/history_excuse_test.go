@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 )
 
 // exception names a row of the table of exceptions.
@@ -146,10 +147,24 @@ func (c *checker) excuseRevoked(n *node) {
 
 // excuseUnverified excuses w once the last member has dropped it as the unverified copy of a revoked keeper.
 func (c *checker) excuseUnverified(w *write, list *gossipstate.Access) {
+	w.unverified = true
 	has := func(n *node) bool { return !n.follows && list.Member(n.id) && c.memory[n][w.key].received[w] }
 	if !slices.ContainsFunc(c.s.nodes, has) {
 		c.allowLoss(w, onlyCopyLost)
 	}
+}
+
+// endsUnverifiedSuccessor reports whether r stands for such a dropped copy, on a node that shows its predecessor and has
+// never had the write. That node cannot verify it either. The write must still be there after the network has settled.
+func (c *checker) endsUnverifiedSuccessor(r gossipstate.Record, was reading) bool {
+	if r.Entry == nil {
+		return false
+	}
+	written, _ := origin.Written(r.Entry)
+	return slices.ContainsFunc(c.writes[r.Entry.Key], func(w *write) bool {
+		isEnded := w.unverified && w.node.id == r.Author() && w.written == written
+		return isEnded && w != was.value && !was.received[w] && c.mayBeat(w, was.value)
+	})
 }
 
 func (c *checker) excuseReadmitted(n *node) {
