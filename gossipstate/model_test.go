@@ -19,7 +19,7 @@ import (
 // whenever it is asked for. State must equal it after every step.
 type slowState struct {
 	copies map[ID]slowCopy
-	parts  map[ID]bool         // some of an update of several parts have come: how it ends is up to the parts
+	parts  map[ID]Digest       // the newest digest among the staged parts of each owner
 	seen   map[eventKey]string // what a reader knows who replays the events
 }
 
@@ -36,7 +36,7 @@ type eventKey struct {
 }
 
 func newSlowState() *slowState {
-	return &slowState{copies: map[ID]slowCopy{}, parts: map[ID]bool{}, seen: map[eventKey]string{}}
+	return &slowState{copies: map[ID]slowCopy{}, parts: map[ID]Digest{}, seen: map[eventKey]string{}}
 }
 
 // slowOrder is the order of one owner's digests.
@@ -226,8 +226,21 @@ func (m *slowState) replace(t tester, owner ID, next slowCopy, r *Result) {
 	} else {
 		m.copies[owner] = next
 	}
-	delete(m.parts, owner)
+	if staged := m.parts[owner]; next.entries == nil || staged.Compare(&next.digest) <= 0 {
+		delete(m.parts, owner)
+	}
 	m.replay(t, r.Events)
+}
+
+func (m *slowState) notePart(d *Digest) {
+	if newest := m.parts[d.Owner]; d.Compare(&newest) > 0 {
+		m.parts[d.Owner] = *d
+	}
+}
+
+func (m *slowState) hasParts(owner ID) bool {
+	_, staged := m.parts[owner]
+	return staged
 }
 
 // losers are the entries whose loss is told when the copy of owner becomes next: its own live entry under a shared key that

@@ -400,9 +400,9 @@ func (s *schedule) apply(t *rapid.T, to *replica, v *wire.Verified, from ID) boo
 	requireSame(t, want, result.Outcome)
 	switch want {
 	case Staged:
-		to.model.parts[owner] = true
+		to.model.notePart(&u.Digest)
 	case Applied:
-		requireSame(t, true, matches || to.model.parts[owner], "an update that does not match is applied")
+		requireSame(t, true, matches || to.model.hasParts(owner), "an update that does not match is applied")
 		requireSame(t, u.Previous == 0, result.Reset)
 		if !matches { // the parts before it make it match
 			next.entries = s.historyOf(owner)[momentOf(&u.Digest)]

@@ -256,6 +256,17 @@ func (s *stages) dropOwner(owner ID) {
 	delete(s.apart, owner)
 }
 
+// dropCovered follows the arrival of the copy under d. The parts of a newer update stay, because its rest may be on the way.
+func (s *stages) dropCovered(d *Digest) {
+	for _, key := range s.keys(d.Owner) {
+		st := s.open[key]
+		if cmp.Or(cmp.Compare(st.generation, d.Generation), cmp.Compare(st.newest, d.Version)) <= 0 {
+			s.drop(key)
+		}
+	}
+	delete(s.apart, d.Owner)
+}
+
 // expire drops what was not continued for stageIdle.
 func (s *stages) expire(now time.Time) {
 	for key, st := range s.open {

@@ -117,6 +117,29 @@ func TestConcurrentSessionsWithOnePeerCompleteAnUpdate(t *testing.T) {
 	})
 }
 
+func TestATransferSurvivesAnOlderCopyThatArrivesFirst(t *testing.T) {
+	a := newAuthor(1)
+	a.write(t, testStart, bigMutations()...)
+	r := receiverOf(a)
+	deliver := func(from ID, parts []Update) {
+		for _, part := range parts {
+			v := overWire(t, part)
+			_, err := r.Apply(&v, from, testStart)
+			require.NoError(t, err)
+		}
+	}
+	older := a.state.Updates(r.want(carol), wire.MaxFrame-1024)
+	a.write(t, testStart, set("new", "x"))
+	newer := a.state.Updates(r.want(bob), wire.MaxFrame-1024)
+	require.Greater(t, len(newer), 1)
+
+	deliver(bob, newer[:1])
+	deliver(carol, older)
+	deliver(bob, newer[1:])
+	a.requireExact(t, r.State)
+	require.Empty(t, r.StagedOwners())
+}
+
 func TestACutUpdateGoesOnBesideWhatTheOwnerChangesMeanwhile(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)

@@ -234,7 +234,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
 	s.strandBytes += len(next.digest.BeatStrands)
-	s.stages.dropOwner(*owner)
+	s.stages.dropCovered(&next.digest)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
 	s.order.expect(len(swaps)+len(r.Removed), s.entries)
