@@ -159,6 +159,7 @@ func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 	f.set(n[2], "b")
 	empty, named := n[0].proc.Footprint(), false
 	for end := f.s.Now() + historyTombstoneTTL + day; f.s.Now() < end; f.wait(time.Second) {
+		require.Nil(t, f.s.violation) // the simulator's clock stops at a violation
 		f.churn(n[1], 100)
 		require.Less(t, n[0].proc.Footprint()-empty, smallMemory<<10/4)
 		named = named || slices.Contains(n[0].proc.Life.Behind(), n[2].id)
