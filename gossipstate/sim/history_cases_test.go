@@ -144,6 +144,21 @@ func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T)
 	require.Nil(t, f.s.violation)
 }
 
+func TestAForgottenMemberStillDelaysTheWithdrawalOfAnOverwrittenValue(t *testing.T) {
+	f := newFleet(1, 3, true)
+	f.form()
+	n := f.machines
+	f.set(n[1], "a")
+	f.wait(spread)
+	f.powerCut(n[2])
+	f.wait(3 * day)
+	require.False(t, n[1].proc.IsMember(n[2].id))
+	f.set(n[0], "a")
+	f.wait(day * 2 / 3)
+	require.True(t, f.s.State(0).GetOwned(n[1].id, "a").Live())
+	require.Nil(t, f.s.violation)
+}
+
 func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
