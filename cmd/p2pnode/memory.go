@@ -28,6 +28,11 @@ const (
 	// delays the changes that it forwards. An idle node does not allocate this much within returnEvery.
 	headroom = 24 << 20
 
+	// startAllocations is how many bytes a process allocates before it gets that headroom. A start creates most of the long-lived
+	// objects, and with few collections they would be scattered over pages that can never be returned. Measured: a start
+	// allocates about 20 MiB, and such pages take 4 MiB.
+	startAllocations = 48 << 20
+
 	// leastHeap is the size that Go assumes for any smaller heap, in bytes.
 	leastHeap = 4 << 20
 
@@ -55,14 +60,17 @@ func boundMemory(cfg *node.Config) {
 
 // adjustGrowth sets the collector's target for the present heap, and runs again after each collection.
 func adjustGrowth() {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(growthFor(live[0].Value.Uint64()))
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(heap)
+	debug.SetGCPercent(growthFor(heap[0].Value.Uint64(), heap[1].Value.Uint64()))
 	runtime.AddCleanup(new(*byte), func(struct{}) { adjustGrowth() }, struct{}{})
 }
 
-// growthFor returns by how many percent a heap with that many live bytes may grow.
-func growthFor(live uint64) int {
+// growthFor returns by how many percent the heap may grow, given the bytes that are live and those allocated since the start.
+func growthFor(live, allocated uint64) int {
+	if allocated < startAllocations {
+		return growth
+	}
 	return max(growth, int(100*headroom/max(live, leastHeap)))
 }
 
