@@ -45,3 +45,21 @@ func TestAValueStaysWhileOnlyOneOfItsHoldersHasWithdrawnIt(t *testing.T) {
 		})
 	}
 }
+
+func TestAWithdrawalDoesNotReplaceAnOlderValue(t *testing.T) {
+	first, second := newSigner(1), newSigner(2)
+	a := newAuthority(t)
+	a.edit(a.access.Grant(first.id, gossipstate.RoleMember))
+	a.edit(a.access.Grant(second.id, gossipstate.RoleMember))
+	state := a.topics["main"].state
+	a.receive(first, gossipstate.Mutation{Key: "k", Value: []byte("old")})
+
+	// This node has received neither the withdrawn value nor its successor.
+	missed := &gossipstate.Entry{Written: state.Get("k").Entry.Written + 1}
+	a.receive(second, gossipstate.Mutation{Key: "k", Delete: true, Clock: 2, Ext: origin.MarkWithdrawal(nil, missed)})
+	require.True(t, state.GetOwned(second.id, "k").Withdrawn())
+	require.Equal(t, "old", string(state.Get("k").Entry.Value))
+
+	a.receive(first, gossipstate.Mutation{Key: "k", Value: []byte("new"), Clock: 3})
+	require.Equal(t, "new", string(state.Get("k").Entry.Value))
+}
