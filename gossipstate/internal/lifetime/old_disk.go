@@ -34,6 +34,9 @@ func (t *topic) noteRecovered(change *gossipstate.Result) {
 
 // dropOutdated removes the stored writes that beat a recovered value. This node already had them when it wrote the value,
 // and would have counted on from their clocks unless they had been deleted and dropped by then.
+//
+// A store that was written after the restore may instead hold a concurrent write. That one goes too: keeping a deleted
+// write would lose the key, while dropping a concurrent one lets the later of the two win.
 func (t *topic) dropOutdated(mine gossipstate.Record) {
 	isOutdated := func(r gossipstate.Record) bool {
 		wasStored := r.Entry.Version <= t.loaded[r.Owner]
