@@ -117,6 +117,11 @@ func (s *State) keepTimeOrder(e *Entry, replaced Record) {
 	if guard, ok := s.merged.guard.(clockKeeper); ok && !replaced.Live() {
 		earliest = max(earliest, guard.DroppedTime()+1)
 	}
+	raiseTime(e, earliest)
+}
+
+// raiseTime makes e count as written at earliest if its owner's clock was behind that, and if the mark fits.
+func raiseTime(e *Entry, earliest uint64) {
 	if e.Written >= earliest {
 		return
 	}

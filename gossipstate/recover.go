@@ -254,6 +254,7 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	}
 	if ranksHigher := e.Clock > winner.Clock && !w.Copy; ranksHigher && m.guarded && m.marksFit {
 		e.Ext = w.MarkRaised()
+		raiseTime(&e, lost.Time()) // like any write that replaces another
 	}
 	return e
 }
