@@ -5,6 +5,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
@@ -97,8 +98,19 @@ func (r *Replica) repairLog() {
 	}
 }
 
+// queuedBatch is committed once, by the first goroutine that calls commit.
+type queuedBatch struct {
+	disk.Batch
+	commit func() error
+}
+
+func (t *loop) queueBatch(b disk.Batch) {
+	t.commitBatch = sync.OnceValue(func() error { return b.Commit(t.r.store) })
+	t.batches <- queuedBatch{b, t.commitBatch}
+}
+
 // writeBatches is the goroutine that stores the copies of other owners until Run ends.
-func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan disk.Batch) {
+func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan queuedBatch) {
 	failing := false // only the first failure of a series is logged
 	check := time.NewTicker(logCheckEvery)
 	defer check.Stop()
@@ -109,18 +121,18 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 		case <-check.C:
 			r.repairLog()
 		case batch := <-batches:
-			err := batch.Commit(r.store)
+			err := batch.commit()
 			if err != nil && !failing {
 				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
 			}
 			failing = err != nil
 			if r.do(ctx, func(*loop) {
-				if d.Written(batch, err); d.Awaited() {
+				if d.Written(batch.Batch, err); d.Awaited() {
 					d.Flush(time.Now())
 				}
 			}) != nil {
 				<-r.idle // the loop has ended, so d is free to use; closeStore retries what failed
-				d.Written(batch, err)
+				d.Written(batch.Batch, err)
 			}
 		}
 	}
@@ -130,7 +142,7 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 func (t *loop) closeStore() {
 	select {
 	case batch := <-t.batches: // the writing goroutine never took it
-		t.Disk.Written(batch, batch.Commit(t.r.store))
+		t.Disk.Written(batch.Batch, batch.commit())
 	default:
 	}
 	t.Close(time.Now())

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -52,11 +53,25 @@ func (s *Sim) Restore(node int, b Backup) {
 	s.Restart(node, false)
 }
 
+// queuedBatch is a batch whose result the node has not been given yet.
+type queuedBatch struct {
+	disk.Batch
+	committed bool
+	err       error
+}
+
+func (b *queuedBatch) commit(p *process) error {
+	if !b.committed {
+		b.committed, b.err = true, b.Commit(diskStore{p})
+	}
+	return b.err
+}
+
 // writeBatch commits the batch that waits for the disk, if there is one.
 func (p *process) writeBatch() {
 	if b := p.batch; b != nil {
 		p.batch = nil
-		p.Disk.Written(*b, b.Commit(diskStore{p}))
+		p.Disk.Written(b.Batch, b.commit(p))
 		p.reportFlushed()
 		if p.Disk.Awaited() {
 			p.Disk.Flush(p.s.now())

@@ -82,8 +82,10 @@ func (d driver) Publish(tt *holder.Topic)           { d.p.wakePublisher(d.topic(
 func (d driver) Dial(member wire.ID)                { d.p.s.dial(d.p.node, d.p.s.byID[member]) }
 func (d driver) topic(tt *holder.Topic) *topic      { return d.p.topic[topicOf(tt.Name)] }
 
+func (d driver) FinishBatch() error { return d.p.batch.commit(d.p) }
+
 func (d driver) WriteBatch(b disk.Batch) {
-	d.p.batch = &b
+	d.p.batch = &queuedBatch{Batch: b}
 	d.p.runAt(d.p.s.clock+batchDelay, d.p.writeBatch)
 }
 

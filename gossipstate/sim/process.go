@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
@@ -34,9 +33,9 @@ type process struct {
 	tree      *tree.Tree // of the main topic
 	pushTimer time.Time  // when the earliest timer for the tree fires
 
-	batch     *disk.Batch // that waits for the disk, or nil
-	cutAfter  int         // if positive, the machine loses power after this many further transactions
-	powerless bool        // that has happened: the current event is the last
+	batch     *queuedBatch // that waits for the disk, or nil
+	cutAfter  int          // if positive, the machine loses power after this many further transactions
+	powerless bool         // that has happened: the current event is the last
 
 	nextSlander time.Time
 	slandered   int         // members, so far

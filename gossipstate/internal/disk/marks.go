@@ -53,8 +53,9 @@ func (m *marks) save(st Store) error {
 	return nil
 }
 
-// commitMarked stores a write of this node's own state. The mark for its size is set before it, or removed after it.
-func (d *Disk) commitMarked(w store.Write) error {
+// commitMarked stores a write of this node's own state, in one transaction with any others. The mark for its size is set
+// before it, or removed after it.
+func (d *Disk) commitMarked(w store.Write, others ...store.Write) error {
 	digest, _ := wire.UnmarshalDigest(w.Signed.Digest) // zero if the copy is dropped
 	if !wire.BaseLimits().Allow(&digest) {
 		d.marks.setSize(w.Topic, &digest)
@@ -62,7 +63,7 @@ func (d *Disk) commitMarked(w store.Write) error {
 			return err
 		}
 	}
-	if err := d.store.Commit([]store.Write{w}); err != nil {
+	if err := d.store.Commit(append([]store.Write{w}, others...)); err != nil {
 		return err
 	}
 	d.marks.setSize(w.Topic, &digest)

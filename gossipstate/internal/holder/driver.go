@@ -47,6 +47,8 @@ type Driver interface {
 	// AwaitDisk runs a write and returns its error. WriteBatch commits a batch in the background, and then calls Disk.Written.
 	AwaitDisk(write func() error) error
 	WriteBatch(disk.Batch)
+	// FinishBatch waits until that batch is committed, and returns its error. It is called within AwaitDisk, before Disk.Written.
+	FinishBatch() error
 
 	// Notify passes the events of one change to the watchers of a topic.
 	Notify(tt *Topic, events []gossipstate.Event, cause Cause)

@@ -216,6 +216,7 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 	recovered := a.Cause == CauseRecovered
 	if recovered {
 		h.Life.Recovering(tt.Name, pending, now)
+		h.Disk.Recovering(tt.Name)
 	}
 	onlyProvesLife := tt.Name == wire.Members && len(pending.Changed())+len(pending.Removed()) == 0
 	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && !onlyProvesLife {
