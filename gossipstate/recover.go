@@ -146,6 +146,8 @@ func (m *threeWay) entry(key string) Entry {
 		return m.overriding(ours, theirs)
 	case m.adoptedSuccessor(ours, theirs):
 		return *ours
+	case m.onlyAdopted(ours, theirs):
+		return *theirs
 	default:
 		return m.overriding(theirs, ours)
 	}
@@ -158,6 +160,13 @@ func (m *threeWay) adoptedSuccessor(ours, theirs *Entry) bool {
 	w := origin.Of(owner, ours)
 	mayBeAncestor := m.theirs.digest.Generation <= historyOf(&m.ours.digest).trimmed && theirs.Version < ours.Version
 	return mayBeAncestor && w.Author != owner && w.CompareOrigin(origin.Of(owner, theirs)) > 0
+}
+
+// onlyAdopted reports whether ours is an adopted copy, and theirs a write of the owner. On an old disk, the owner may adopt
+// what was deleted long ago. That must not lift its write above those that have replaced it.
+func (m *threeWay) onlyAdopted(ours, theirs *Entry) bool {
+	owner := m.theirs.digest.Owner
+	return m.guarded && origin.Of(owner, ours).Copy && !origin.Of(owner, theirs).Copy && !isWithdrawal(theirs)
 }
 
 // nameSource makes a merged entry name the commit that first signed it. By its new version alone, a node that has seen
@@ -244,6 +253,7 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
 		return *loser
 	case e.Clock > loser.Clock:
+	case lost.Ending() == origin.Freed: // it beats nothing
 	case m.replaced(winner, loser) && loser.Clock > e.Clock:
 		return *loser
 	case m.replaced(winner, loser):
