@@ -92,6 +92,15 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 	return cmp.Or(cmp.Compare(shownFirst.Time(), first.Time()), shownFirst.CompareOrigin(first)) > 0
 }
 
+// resumeDisputes follows a start. Disputes are not stored, but one about a raised write follows from the entries.
+func (t *topic) resumeDisputes() {
+	for _, p := range t.sortedPins() {
+		if r := t.state.Latest(p.Entry.Key); r.Entry != nil && t.isRaised(r) {
+			t.pinAgainst(r, dispute{ground: raised})
+		}
+	}
+}
+
 // raiseOwn signs the writes of this node again that a raised value would beat.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	for _, p := range t.pinsWhere(pin.hasDispute) {

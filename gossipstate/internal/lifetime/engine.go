@@ -110,7 +110,7 @@ type topic struct {
 	reviews  reviews
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
-	loaded   map[wire.ID]wire.Version         // see noteLoaded
+	oldDisk  oldDisk
 
 	droppedTime   droppedTime
 	nextForget    time.Time
@@ -197,7 +197,9 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 	if owner != e.cfg.Self {
 		return
 	}
-	t.noteRecovered(change)
+	for _, entry := range change.Changed {
+		t.noteRecovered(entry)
+	}
 	if !a.Recovered {
 		t.protectFetched(change)
 	}

@@ -255,13 +255,18 @@ func (t *topic) unpin(p pin, cause Cause) {
 func (t *topic) endDeleted(p pin) {
 	switch {
 	case !t.hidesOlder(p.Record):
-		t.unpin(p, Synced)
-		p.Record = t.tombstoneOf(p.Record)
-		t.pins.ended[p.Entry.Key], t.pins.changed = p, true // the store may still have an older value
+		t.unpinDeleted(p)
 	case p.Live():
 		p.Record, p.kind, p.since = t.tombstoneOf(p.Record), orphaned, t.now
 		t.setPin(p, Synced)
 	}
+}
+
+// unpinDeleted is like unpin, but leaves a tombstone in the store, which may still have p or an older value.
+func (t *topic) unpinDeleted(p pin) {
+	t.unpin(p, Synced)
+	p.Record = t.tombstoneOf(p.Record)
+	t.pins.ended[p.Entry.Key], t.pins.changed = p, true
 }
 
 // endPin removes a pin, which stays in the store until all that this node now holds is there too.
@@ -297,8 +302,10 @@ func (t *topic) pinsWhere(ok func(pin) bool) []pin {
 
 // checkPins ends the pins that have a successor, and the pinned values that are no longer valid.
 func (t *topic) checkPins() {
-	if len(t.pins.ended)+len(t.reviews.closed) > 0 && t.pins.endedAt.Before(t.node.Stored()) {
-		t.pins.ended, t.reviews.closed, t.pins.changed = nil, nil, true
+	awaitsBatch := len(t.pins.ended)+len(t.reviews.closed) > 0 || t.oldDisk.mixed
+	if awaitsBatch && t.pins.endedAt.Before(t.node.Stored()) {
+		t.pins.ended, t.reviews.closed, t.oldDisk.mixed = nil, nil, false
+		t.pins.changed = true
 	}
 	if len(t.pins.byKey) == 0 {
 		return

@@ -30,6 +30,8 @@ type storedPins struct {
 	Groups []storedGroup `json:"groups"`
 	Gaps   []byte        `json:"gaps"` // rows, as in a report
 
+	OldDisk []byte `json:"old_disk,omitzero"` // rows like Gaps; see oldDisk
+
 	// Only release 0.4 writes these. The handovers that it had yet to publish become marks.
 	Handovers   []storedHandover `json:"handovers,omitzero"`
 	InTouchFrom wire.Version     `json:"in_touch_from,omitzero"`
@@ -81,11 +83,12 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	dropped, errDropped := read(droppedRecord + name)
 	t.droppedTime.latest, _ = binary.Uvarint(dropped)
 	err := errors.Join(errUnverified, errPinned, errReceived, errDropped, t.copies.Decode(unverified), t.decodePins(pinned))
-	t.loadOwn()
 	if e.cfg.Trusted {
 		t.noteLastWrites()
-		t.noteLoaded()
+		t.resumeDisputes()
+		t.examineDisk()
 	}
+	t.loadOwn()
 	return err
 }
 
@@ -146,6 +149,7 @@ func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) 
 	e.now = now
 	t := e.topics[name]
 	e.Arriving(name, &wire.Update{Digest: p.Digest(), Entries: p.Changed()}, Arrival{Recovered: true}, now)
+	t.noteMixedDisk()
 	for _, entry := range p.Changed() {
 		if entry.Tombstone {
 			t.protect(entry.Key)
@@ -155,6 +159,7 @@ func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) 
 
 // protectFetched follows a change in which this node has taken its own copy from a peer. Its next commit stores that.
 func (t *topic) protectFetched(change *gossipstate.Result) {
+	t.noteMixedDisk()
 	for _, entry := range change.Changed {
 		if entry.Tombstone {
 			t.protect(entry.Key)
@@ -220,13 +225,17 @@ func (t *topic) encodePins() ([]byte, error) {
 	}
 	maps.Copy(gaps, t.reviews.closed)
 	maps.Copy(gaps, t.reviews.gaps)
-	if len(t.pins.byKey)+len(ended)+len(gaps) == 0 {
+	if len(t.pins.byKey)+len(ended)+len(gaps) == 0 && !t.oldDisk.mixed {
 		return nil, nil
 	}
-	return json.Marshal(storedPins{
+	stored := storedPins{
 		Groups: append(groupPins(t.pins.byKey, false), groupPins(ended, true)...),
 		Gaps:   appendRows(nil, positionsOf(gaps)),
-	})
+	}
+	if t.oldDisk.mixed {
+		stored.OldDisk = appendRows(nil, positionsOf(t.oldDisk.versions))
+	}
+	return json.Marshal(stored)
 }
 
 func groupPins(byKey map[string]pin, ended bool) (groups []storedGroup) {
@@ -263,6 +272,12 @@ func (t *topic) decodePins(b []byte) error {
 	for _, gap := range gaps {
 		t.openGap(gap.Owner, gap.Version)
 	}
+	var versions []position
+	_ = takeRows(&stored.OldDisk, &versions, 2*wire.MaxOwners) // there are none unless a recovery was interrupted
+	for _, v := range versions {
+		put(&t.oldDisk.versions, v.Owner, v.Version)
+	}
+	t.oldDisk.mixed = len(versions) > 0
 	for _, g := range stored.Groups {
 		var sources []storedSource
 		_ = takeRows(&g.Sources, &sources, uint32(len(g.Entries)))
@@ -275,7 +290,7 @@ func (t *topic) decodePins(b []byte) error {
 			if p.Entry = &entry; i < len(sources) {
 				p.source, p.unnamed = sources[i].Source, sources[i].Unnamed
 			}
-			if shown := t.state.Get(entry.Key); g.Ended && shown.Live() && isNewer(shown, p.Record) && !p.Live() {
+			if g.Ended && !p.Live() && t.showsNewerWrite(p.Record) {
 				t.pins.changed = true
 				continue // the key has been created again
 			}
@@ -285,6 +300,11 @@ func (t *topic) decodePins(b []byte) error {
 	}
 	t.hurryReview()
 	return nil
+}
+
+func (t *topic) showsNewerWrite(r gossipstate.Record) bool {
+	shown := t.state.Get(r.Entry.Key)
+	return shown.Entry != nil && writeOf(shown).Ending() != origin.Freed && isNewer(shown, r)
 }
 
 func (t *topic) encodeReceipts() []byte {
