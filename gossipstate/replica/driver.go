@@ -71,7 +71,7 @@ func (d driver) Unreachable(topic string) []wire.ID {
 
 func (d driver) AwaitDisk(write func() error) error { return d.t.awaitDisk(write) }
 func (d driver) WriteBatch(b disk.Batch)            { d.t.queueBatch(b) }
-func (d driver) FinishBatch() error                 { return d.t.commitBatch() }
+func (d driver) FinishBatch() error                 { return d.t.batch.commit(d.t.r.store) }
 func (d driver) Publish(tt *holder.Topic)           { d.t.topics[tt.Name].wakePublisher() }
 func (d driver) Count(name, label string, n uint64) { d.t.r.counters.add(name, label, n) }
 

@@ -5,7 +5,7 @@ package replica
 import (
 	"context"
 	"fmt"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
@@ -98,19 +98,30 @@ func (r *Replica) repairLog() {
 	}
 }
 
-// queuedBatch is committed once, by the first goroutine that calls commit.
+// queuedBatch is committed once, by the first goroutine that calls commit. Any other waits for the result.
 type queuedBatch struct {
 	disk.Batch
-	commit func() error
+	claimed atomic.Bool
+	done    chan struct{}
+	err     error // valid once done is closed
+}
+
+func (b *queuedBatch) commit(st disk.Store) error {
+	if b.claimed.CompareAndSwap(false, true) {
+		b.err = b.Commit(st)
+		close(b.done)
+	}
+	<-b.done
+	return b.err
 }
 
 func (t *loop) queueBatch(b disk.Batch) {
-	t.commitBatch = sync.OnceValue(func() error { return b.Commit(t.r.store) })
-	t.batches <- queuedBatch{b, t.commitBatch}
+	t.batch = &queuedBatch{Batch: b, done: make(chan struct{})}
+	t.batches <- t.batch
 }
 
 // writeBatches is the goroutine that stores the copies of other owners until Run ends.
-func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan queuedBatch) {
+func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan *queuedBatch) {
 	failing := false // only the first failure of a series is logged
 	check := time.NewTicker(logCheckEvery)
 	defer check.Stop()
@@ -121,12 +132,13 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 		case <-check.C:
 			r.repairLog()
 		case batch := <-batches:
-			err := batch.commit()
+			err := batch.commit(r.store)
 			if err != nil && !failing {
 				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
 			}
 			failing = err != nil
-			if r.do(ctx, func(*loop) {
+			if r.do(ctx, func(t *loop) {
+				t.batch = nil
 				if d.Written(batch.Batch, err); d.Awaited() {
 					d.Flush(time.Now())
 				}
@@ -142,7 +154,7 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 func (t *loop) closeStore() {
 	select {
 	case batch := <-t.batches: // the writing goroutine never took it
-		t.Disk.Written(batch.Batch, batch.commit())
+		t.Disk.Written(batch.Batch, batch.commit(t.r.store))
 	default:
 	}
 	t.Close(time.Now())
