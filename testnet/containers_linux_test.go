@@ -156,12 +156,14 @@ func (e *engine) write(dir, name, text string) string {
 }
 
 // containersConf asks for few files and processes: podman's default is more than root may have in many containers.
+// It keeps the locks in dir, because engines that start together race to create the default ones in shared memory.
 func containersConf(dir string) string {
 	return fmt.Sprintf(`
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 [engine]
 runtime = "runc"
+lock_type = "file"
 tmp_dir = %q
 volume_path = %q
 [network]
