@@ -141,11 +141,25 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 
 // applyToState is the only caller of State.Apply.
 func (h *Holder) applyToState(tt *Topic, v *wire.Verified, from wire.ID, now time.Time) (gossipstate.Result, error) {
+	if u := v.Update(); u.Digest.Owner != h.Self && tt.lacksBeginning(u, from) {
+		return gossipstate.Result{Outcome: gossipstate.Gap}, nil
+	}
 	result, err := tt.State.Apply(v, from, now)
 	if h.cfg.Tracer != nil {
 		h.cfg.Tracer.Tried(tt, v, &result, err)
 	}
 	return result, err
+}
+
+// lacksBeginning reports whether u is the rest of a resumed snapshot, whose staged parts another session has completed
+// meanwhile. That is no fault of the sender, and a delta brings what is missing.
+func (tt *Topic) lacksBeginning(u *wire.Update, from wire.ID) bool {
+	if u.Previous != 0 || u.More || len(u.Entries) >= int(u.Digest.Entries) {
+		return false
+	}
+	held, _ := tt.State.Item(u.Digest.Owner)
+	isLater := held.Generation == u.Digest.Generation && held.Version < u.Digest.Version
+	return isLater && tt.State.Staged(u.Digest.Owner, from) == nil
 }
 
 // Write commits a write of the application, for which it deletes expendable keys if the quota requires that. The caller
