@@ -4,6 +4,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
@@ -14,11 +15,12 @@ import (
 type rejection struct {
 	topic  string
 	digest wire.Digest
+	at     time.Duration // when it was first rejected
 }
 
 func (d driver) Rejected(tt *holder.Topic, digest *wire.Digest) {
-	if r := (rejection{tt.Name, *digest}); !slices.Contains(d.p.rejections, r) {
-		d.p.rejections = append(d.p.rejections, r)
+	if !slices.ContainsFunc(d.p.rejections, func(r rejection) bool { return r.topic == tt.Name && r.digest == *digest }) {
+		d.p.rejections = append(d.p.rejections, rejection{tt.Name, *digest, d.p.s.Now()})
 	}
 }
 
@@ -32,22 +34,34 @@ func (p *process) covers(r rejection) bool {
 	return ok && held.Compare(&r.digest) >= 0
 }
 
-// hasForgotten reports whether p has forgotten the owner of r, and would refuse r even if it had room. An eviction does not
-// count on members.
+// hasForgotten reports whether p has forgotten the owner of r, and would refuse r even if it had room. The eviction of a
+// running owner does not count on members.
 func (p *process) hasForgotten(r rejection) bool {
 	if r.topic != wire.Members {
 		return !p.IsMember(r.digest.Owner)
 	}
-	if p.Life.ForgottenNotice(r.digest.Owner, p.s.now()) == nil {
+	isRunning := p.s.byID[r.digest.Owner].proc != nil
+	if isRunning && p.Life.ForgottenNotice(r.digest.Owner, p.s.now()) == nil {
 		return false
 	}
 	return p.Refusal(p.Members(), &wire.Update{Digest: r.digest}, holder.Arrival{}, p.s.now()) != ""
 }
 
-// holdersAreAway reports whether the owner of r has been silent for ForgetAfter, and no node that p can reach has r. That is
-// the documented exception "Only holder away".
+// ownerIsAway reports whether the owner of r has been unable to send it for ForgetAfter. The owner's silence does not show
+// that if p does not monitor it, or if it has lost a disk.
+func (p *process) ownerIsAway(r rejection) bool {
+	owner := p.s.byID[r.digest.Owner]
+	if slices.Contains(p.Live.ForgetCandidates(p.s.now()), owner.id) {
+		return true
+	}
+	isOld := p.s.Now()-r.at > p.s.cfg.Liveness.ForgetAfter
+	return isOld && (owner.lost || !p.IsMember(owner.id))
+}
+
+// holdersAreAway reports whether the owner of r is away, and no node that p can reach has r. That is the documented
+// exception "Only holder away".
 func (p *process) holdersAreAway(r rejection) bool {
-	if !slices.Contains(p.Live.ForgetCandidates(p.s.now()), r.digest.Owner) {
+	if !p.ownerIsAway(r) {
 		return false
 	}
 	return !slices.ContainsFunc(p.links, func(l *link) bool {
@@ -60,7 +74,7 @@ func (p *process) holdersAreAway(r rejection) bool {
 func (p *process) checkComplete() {
 	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
 		owner := p.s.byID[r.digest.Owner]
-		if p.covers(r) || p.Life.HasMark(r.topic, &r.digest) {
+		if p.covers(r) || p.Life.IsDropped(r.topic, &r.digest) {
 			return true
 		}
 		return p.hasForgotten(r) || p.holdersAreAway(r) || !p.admits(owner)

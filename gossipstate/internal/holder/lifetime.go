@@ -39,7 +39,8 @@ func (h *Holder) newLifetime() *lifetime.Engine {
 			tt := h.topics[topic]
 			return lifetime.Space{
 				Quota: h.Quota(tt), Budget: h.memory.limit, MemoryShort: h.Footprint() > h.memory.limit/2,
-				Leaving: h.retiring() || tt.Phase != TopicJoined || !h.Admitted(),
+				Incomplete: slices.Contains(h.contact.incomplete, topic),
+				Leaving:    h.retiring() || tt.Phase != TopicJoined || !h.Admitted(),
 			}
 		},
 		Spare:  h.spareMemory,

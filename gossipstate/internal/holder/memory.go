@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -86,6 +87,10 @@ func newMemoryBudget(cfg *Config) memoryBudget {
 	}
 }
 
+// rejectedFor stays well below ForgetAfter. A rejection keeps syncs from finding other versions of the copy, so it must end
+// before isAbandoned concludes that no peer has one.
+func (m *memoryBudget) rejectedFor() time.Duration { return min(RejectedFor, m.forgetAfter/4) }
+
 // MemoryExceeded reports whether this node lacks copies because they do not fit.
 func (h *Holder) MemoryExceeded() bool { return h.memory.exceeded }
 
@@ -151,8 +156,8 @@ func (m *memoryBudget) reserve(h *Holder, tt *Topic, d *gossipstate.Digest, now 
 	growth := tt.State.Growth(d)
 	over := h.Footprint() + growth - m.limit
 	if over > 0 && tt.Name == wire.Members && h.IsMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
-		// Neither this node's own writes, which are never rejected, nor a lowered budget may use up the reserve.
-		over = min(over-h.footprintOf(h.Self), tt.State.Footprint()+growth) - m.limit/reserveFraction
+		// Neither the copies that are never rejected nor a lowered budget may use up the reserve.
+		over = min(over-h.exemptFootprint(), tt.State.Footprint()+growth) - m.limit/reserveFraction
 	}
 	if growth <= 0 || over <= 0 || h.IsAuthority(d.Owner) {
 		return nil, true
@@ -227,9 +232,10 @@ func (m *memoryBudget) reject(h *Holder, tt *Topic, c lackingCopy) {
 	key := tt.Key(c.digest.Owner)
 	h.pulls.Drop(key)
 	h.noteIncomplete(tt.Name)
-	m.rejected.add(tt.Name, &c.digest, c.at)
+	m.rejected.add(tt.Name, &c.digest, c.at.Add(m.rejectedFor()))
 	old, known := m.lacking[key]
 	if known && c.digest.Compare(&old.digest) < 0 {
+		m.setSeen(key, c.at)
 		return
 	}
 	if known || len(m.lacking) < h.share(key.Owner, maxRejected) {
@@ -248,7 +254,7 @@ func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstat
 		case tt.covers(&c.digest):
 			delete(m.rejected, key)
 			return true
-		case c.evicted && now.Sub(c.at) < RejectedFor: // its owner is in quarantine only until its next proof of life
+		case c.evicted && now.Sub(c.at) < m.rejectedFor(): // its owner is in quarantine only until its next proof of life
 			return false
 		case unwanted(tt, &c.digest):
 			delete(m.rejected, key) // its owner may be admitted again
@@ -264,10 +270,17 @@ func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstat
 	m.exceeded = len(m.lacking) > 0
 }
 
-// isAbandoned reports whether all nodes that have c have been away for Liveness.ForgetAfter. Its owner would usually be
-// forgotten by then, but a trusted network keeps an owner whose keys nobody can adopt.
+// isAbandoned reports whether all nodes that have c have been away for Liveness.ForgetAfter. Its owner may still be a member:
+// it may have lost c with its disk, and a trusted network keeps a gone owner whose keys nobody can adopt.
 func (m *memoryBudget) isAbandoned(h *Holder, c *lackingCopy, now time.Time) bool {
-	return now.Sub(c.seen) > m.forgetAfter && slices.Contains(h.Live.ForgetCandidates(now), c.digest.Owner)
+	if now.Sub(c.seen) <= m.forgetAfter {
+		return false
+	}
+	owner := c.digest.Owner
+	if !h.IsMember(owner) || h.Live.Status(owner) == liveness.Alive {
+		return true
+	}
+	return slices.Contains(h.Live.ForgetCandidates(now), owner)
 }
 
 // setSeen records when a peer last had a lacking copy.
@@ -326,7 +339,7 @@ func (m *memoryBudget) retryChanged(topic string, offered []wire.Item, now time.
 			continue
 		}
 		if order > 0 && now.Sub(c.at) >= c.retry {
-			c.retry = min(2*c.retry, RejectedFor)
+			c.retry = min(2*c.retry, m.rejectedFor())
 			delete(m.rejected, key)
 		}
 		c.seen = now
@@ -350,9 +363,9 @@ type rejectedCopy struct {
 	offered bool // a peer has offered item since the rejection
 }
 
-func (r rejectedCopies) add(topic string, d *gossipstate.Digest, now time.Time) {
+func (r rejectedCopies) add(topic string, d *gossipstate.Digest, until time.Time) {
 	if len(r) < maxRejected || r.has(topic, d.Owner) {
-		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{item: d.Item(), until: now.Add(RejectedFor)}
+		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{item: d.Item(), until: until}
 	}
 }
 
@@ -524,6 +537,20 @@ func (h *Holder) footprintOf(owner gossipstate.ID) int {
 	for _, tt := range h.all {
 		if d, _, held := tt.State.Digest(owner); held {
 			sum += gossipstate.Footprint(&d)
+		}
+	}
+	return sum
+}
+
+// exemptFootprint returns the part of the footprint that the budget does not limit: that of this node and the authorities.
+func (h *Holder) exemptFootprint() int {
+	sum := h.footprintOf(h.Self)
+	if h.access.list == nil {
+		return sum
+	}
+	for _, id := range h.access.list.Authorities() {
+		if id != h.Self {
+			sum += h.footprintOf(id)
 		}
 	}
 	return sum

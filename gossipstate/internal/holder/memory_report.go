@@ -164,7 +164,7 @@ func (m *memoryReport) warn(h *Holder, limit int, lacking []gossipstate.ID, now 
 func (h *Holder) LackingOwners(now time.Time) (owners []gossipstate.ID) {
 	h.memory.pruneLacking(h, func(tt *Topic, d *gossipstate.Digest) bool {
 		why := h.Refusal(tt, &wire.Update{Digest: *d}, Arrival{}, now)
-		return (why != "" && why != lifetime.Obsolete) || h.Life.HasMark(tt.Name, d)
+		return (why != "" && why != lifetime.Obsolete) || h.Life.IsDropped(tt.Name, d)
 	}, now)
 	for _, key := range h.memory.lackingByAge(h) {
 		owners = append(owners, key.Owner)

@@ -232,12 +232,9 @@ func (e *Engine) forget(owner wire.ID, since time.Time, cause Cause) {
 		}
 		e.addToQuarantine(f)
 	}
-	switch cause {
-	case Evicted:
-		e.dropOwner(owner, cause, discardAll)
-	case Dismissed:
+	if cause == Dismissed {
 		e.dropOwner(owner, cause, keepDeletions)
-	default:
+	} else {
 		e.dropOwner(owner, cause, keepAll)
 	}
 }

@@ -60,6 +60,7 @@ type Space struct {
 	Quota       wire.Limits
 	Budget      int  // bytes of memory for all state
 	MemoryShort bool // over half of the memory for state is in use
+	Incomplete  bool // the node lacks state that it cannot hold
 	Leaving     bool // the node is being retired, is not admitted or is leaving the topic, and adopts nothing
 }
 

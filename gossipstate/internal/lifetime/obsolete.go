@@ -10,6 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -153,7 +154,15 @@ func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
 	if held := t.state.Latest(r.Entry.Key); held.Live() && idOf(held) == idOf(r) {
 		return false // another copy already has that rank
 	}
-	return r.Live() && !t.expired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
+	return r.Live() && !t.hidesExpired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
+}
+
+// hidesExpired reports whether the value e expired so long ago that this node would not show it.
+func (t *topic) hidesExpired(e *wire.Entry) bool {
+	if !t.expired(e) {
+		return false
+	}
+	return !t.cfg.Follower || t.wall()-e.Expires > uint64(policy.FollowerLag.Milliseconds())
 }
 
 // mayOutlast reports whether r would add a value that shows once shown has gone. Nothing is kept to hide a newer value.

@@ -304,6 +304,7 @@ func (t *topic) pinsWhere(ok func(pin) bool) []pin {
 func (t *topic) checkPins() {
 	awaitsBatch := len(t.pins.ended)+len(t.reviews.closed) > 0 || t.oldDisk.mixed
 	if awaitsBatch && t.pins.endedAt.Before(t.node.Stored()) {
+		t.mustSave = t.mustSave || len(t.pins.ended) > 0 // the next commit may drop the tombstones that hide them
 		t.pins.ended, t.reviews.closed, t.oldDisk.mixed = nil, nil, false
 		t.pins.changed = true
 	}

@@ -284,11 +284,19 @@ func (t *topic) noteReceived(owner wire.ID, change *gossipstate.Result) {
 		if w.source.Version == 0 || len(r.extra) >= maxExceptions || t.covered(&w) != noEvidence {
 			continue
 		}
-		if w.Live() && t.isDecided(w.Record) {
+		if t.countsAsExtra(w.Record) {
 			put(&r.extra, idOf(w.Record), w.source)
 			r.changed = true
 		}
 	}
+}
+
+// countsAsExtra reports whether to record an adopted write as received. Deletes leave half of the space to values.
+func (t *topic) countsAsExtra(r gossipstate.Record) bool {
+	if r.Live() {
+		return t.isDecided(r)
+	}
+	return !r.Withdrawn() && len(t.receipts.extra) < maxExceptions/2
 }
 
 func (t *topic) noteShown(key string) {
@@ -349,8 +357,10 @@ func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep b
 // Damaged reports that a stored copy could not be loaded. It may have held the values of dropped owners.
 func (e *Engine) Damaged(name string) { e.topics[name].receipts = receipts{changed: true} }
 
-// HasMark reports whether this node, or a peer whose report it has taken, has dropped the copy under d and kept its values.
-func (e *Engine) HasMark(name string, d *wire.Digest) bool {
+// IsDropped reports whether this node, or a peer whose report it has taken, has dropped the copy under d and kept its values.
+// The copy of a healthy owner is needed again all the same.
+func (e *Engine) IsDropped(name string, d *wire.Digest) bool {
+	t := e.topics[name]
 	last := sourced{source: origin.Source{Generation: d.Generation, Version: d.Version}}
-	return coveredBy(e.topics[name].receipts.marks[d.Owner], &last) != noEvidence
+	return coveredBy(t.receipts.marks[d.Owner], &last) != noEvidence && t.isUnwell(d.Owner)
 }

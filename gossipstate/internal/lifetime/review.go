@@ -358,8 +358,8 @@ func (t *topic) writesAsMuch(peer wire.ID) bool {
 
 // endReviewedPins ends the pins whose successors have been deleted, and those that no node will adopt.
 func (t *topic) endReviewedPins(theirs *peerView) {
-	if len(t.reviews.gaps) > 0 {
-		return
+	if len(t.reviews.gaps) > 0 || t.node.Space(t.name).Incomplete {
+		return // a successor may exist that neither this node nor the peer has
 	}
 	var lost []string
 	hadTurn := t.writersHadTurn()
@@ -382,7 +382,9 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 				lost = append(lost, key)
 			}
 			t.unpin(p, Access)
-			t.noteRemoved(&p.sourced)
+			if wasReplaced := theirs.hasReceived(p) && !theirs.holds[p.source.Owner]; !wasReplaced {
+				t.noteRemoved(&p.sourced)
+			}
 		case t.ruleHidesSuccessor(p), pinnedThere:
 			if p.kind == replaced && (hadTurn(key, p.since) || t.ownerHadTurn(p)) {
 				t.endDeleted(p)
@@ -397,8 +399,11 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 }
 
 // hasEnded reports whether the peer, of which this node holds all that it shows, knows that p has been deleted.
-func (v *peerView) hasEnded(p pin) bool {
-	if len(v.gaps) > 0 || v.holdsDropped || v.undecided[idOf(p.Record)] {
+func (v *peerView) hasEnded(p pin) bool { return len(v.gaps) == 0 && v.hasReceived(p) }
+
+// hasReceived reports whether the peer counts p as received, and cannot be showing it from a copy that this node lacks.
+func (v *peerView) hasReceived(p pin) bool {
+	if v.holdsDropped || v.undecided[idOf(p.Record)] {
 		return false
 	}
 	return coveredBy(v.marks[p.source.Owner], &p.sourced) != noEvidence

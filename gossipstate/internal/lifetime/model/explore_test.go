@@ -377,6 +377,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
 		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
 		noOutlasting: "behind an older delete", noOutdated: "restored behind a new key",
+		noMarks: "retirement and return",
 	} {
 		if models[model].deep && !*deep {
 			continue

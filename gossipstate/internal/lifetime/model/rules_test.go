@@ -2,8 +2,10 @@
 // explore_test.go checks them in every order of a bounded number of steps.
 //
 // Each step involves one node or two, so partitions, reboots and broken syncs are simply orders of steps. A node may
-// drop any other owner's copy and fetch it again at any time, which stands for forgetting, retiring and readmitting.
-// Expiry is a delete. The model leaves out revocation, and owners that write on an old disk before they have recovered.
+// drop any other owner's copy and fetch it again at any time, which stands for forgetting, evicting, retiring and
+// readmitting. Expiry is a delete.
+//
+// The model leaves out revocation, and owners that write on an old disk before they have recovered.
 package model
 
 import (
@@ -96,6 +98,7 @@ const (
 	noLastWrites
 	noOutlasting
 	noOutdated
+	noMarks
 )
 
 // ruleWriter is the only node that the write rule permits.
@@ -290,7 +293,9 @@ func (m *network) drop(self, owner uint8) bool {
 	if self == owner || n.copies[owner].version == 0 {
 		return false
 	}
-	n.marks[owner] = n.upTo(owner)
+	if m.flaw != noMarks {
+		n.marks[owner] = n.upTo(owner)
+	}
 	for key, e := range n.copies[owner].entries {
 		shown := m.shown(n, uint8(key))
 		undecided := newer(e.write, shown) || m.beats(e.write, shown)
