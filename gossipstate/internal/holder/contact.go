@@ -235,10 +235,7 @@ func (s *Sync) Witnessed() {
 		h.setRefused(false)
 	}
 	for _, name := range h.names {
-		if slices.Contains(s.deferred, name) {
-			continue
-		}
-		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) && !s.awaitsOwn(name) {
+		if s.isComplete(name) {
 			s.noteWithheld(name)
 			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))
 		}
@@ -247,6 +244,23 @@ func (s *Sync) Witnessed() {
 	if !h.allCurrent() || h.Syncs.CaughtUp().IsZero() {
 		h.DecideContact(h.env.Now())
 	}
+}
+
+// isComplete reports whether the sync has brought all that the peer has of a topic.
+func (s *Sync) isComplete(topic string) bool {
+	switch _, _, both := s.Owners(topic); {
+	case !both, slices.Contains(s.deferred, topic):
+		return false
+	case s.lacksPeer(), s.mayHaveWithheld(topic):
+		return false
+	}
+	return !s.awaitsOwn(topic)
+}
+
+// lacksPeer reports whether the peer has state, but has not sent its own copy on members, as during its start. This node
+// cannot wait for a holder that it does not know, so it would take the peer's keys for absent.
+func (s *Sync) lacksPeer() bool {
+	return s.TheirContact(wire.Members) != contact.Empty && !s.h.IsMember(s.peer)
 }
 
 // reportedContact returns the state of a topic for a hello. A node that still withholds its own keys is not current for others.
