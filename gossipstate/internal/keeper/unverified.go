@@ -79,17 +79,22 @@ func (u *Unverified) Check(state *gossipstate.State, owner gossipstate.ID, chang
 		r := gossipstate.Record{Owner: owner, Entry: e}
 		confirms := func(other gossipstate.Record) bool { return other.Owner != owner && !u.Has(other) && copies(r, other) }
 		if r.Author() != owner && e.Written >= acceptBefore && !copies(r, replaced[e.Key]) && !copies(r, u.dropped[e.Key]) &&
-			!slices.ContainsFunc(state.Writers(e.Key), confirms) {
+			!slices.ContainsFunc(entriesOf(state, e.Key), confirms) {
 			u.add(owner, e.Key, now)
 		} else if len(u.keepers) > 0 {
 			u.remove(owner, e.Key)
-			for _, other := range state.Writers(e.Key) {
+			for _, other := range entriesOf(state, e.Key) {
 				if copies(other, r) { // it arrived before its original
 					u.remove(other.Owner, e.Key)
 				}
 			}
 		}
 	}
+}
+
+// entriesOf returns all entries for a shared key. An original is genuine even if a write rule hides it.
+func entriesOf(state *gossipstate.State, key string) []gossipstate.Record {
+	return append(state.Writers(key), state.Hidden(key)...)
 }
 
 // copies reports whether r has the value of original, or ends the same write. original may be the zero Record.
