@@ -24,6 +24,8 @@ const downtimeRecord = "downtime" // see store.Store.SetLocal
 const (
 	// keyBehind, on members, holds the generation of a process that cannot fetch or store a topic, and is empty otherwise.
 	keyBehind = "announce/behind"
+	// noRoomSuffix follows that generation if the process only lacks the quota to adopt its orphans.
+	noRoomSuffix = " no-room"
 	// behindAfter is how long that must last before it is announced: half of the minute after which a change settles.
 	behindAfter = 30 * time.Second
 )
@@ -80,12 +82,17 @@ func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
 	behind := h.Members().State.GetOwned(member, keyBehind)
 	limits := h.Described(member, keyLimits)
 	reviews := lists && hasFeature(limits, featureReviews)
-	unstored := behind.Live() && string(behind.Entry.Value) == fmt.Sprint(uint64(process.Generation))
+	announces := func(suffix string) bool {
+		return behind.Live() && string(behind.Entry.Value) == behindValue(process.Generation, suffix)
+	}
+	unstored := announces("")
 	return lifetime.Peer{
 		ListsTopics: lists, Reviews: reviews, Settles: reviews || (lists && hasFeature(limits, featureSettles)),
-		Behind: unstored || len(h.Described(member, keyFull)) > 0, Unstored: unstored,
+		Behind: unstored || len(h.Described(member, keyFull)) > 0, Unstored: unstored, NoRoom: announces(noRoomSuffix),
 	}
 }
+
+func behindValue(g wire.Generation, suffix string) string { return fmt.Sprint(uint64(g)) + suffix }
 
 func (a Arrival) forLifetime() lifetime.Arrival {
 	return lifetime.Arrival{
@@ -94,7 +101,8 @@ func (a Arrival) forLifetime() lifetime.Arrival {
 	}
 }
 
-// announceBehind keeps the other holders from counting changes as settled while this node lacks them.
+// announceBehind keeps the other holders from counting changes as settled while this node lacks them, and from giving up
+// the orphans that it cannot adopt yet.
 func (h *Holder) announceBehind(now time.Time) {
 	if !h.cfg.KeepsKeys || !h.Me.Writable() {
 		return
@@ -103,8 +111,11 @@ func (h *Holder) announceBehind(now time.Time) {
 	unsynced := now.Sub(h.began) > behindAfter && slices.ContainsFunc(h.names, h.isUnsynced) && !slices.ContainsFunc(h.names, h.Life.Stale)
 	unadopted := h.Disk.Fault() != nil && slices.ContainsFunc(h.names, func(name string) bool { return h.Life.Orphans(name) > 0 })
 	var value, published string
-	if unstored || unadopted || unsynced {
-		value = fmt.Sprint(uint64(h.Me.Generation))
+	switch {
+	case unstored, unadopted, unsynced:
+		value = behindValue(h.Me.Generation, "")
+	case h.Life.LacksRoom():
+		value = behindValue(h.Me.Generation, noRoomSuffix)
 	}
 	if r := h.Members().State.GetOwned(h.Self, keyBehind); r.Live() {
 		published = string(r.Entry.Value)

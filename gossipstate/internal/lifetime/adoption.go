@@ -201,6 +201,11 @@ func (e *Engine) AtRisk(name string, now time.Time) []string {
 // Orphans counts the entries of a topic that no signed copy holds, and that wait for adoption.
 func (e *Engine) Orphans(name string) int { return len(e.topics[name].orphans()) }
 
+// LacksRoom reports whether this node has orphans on some topic that it would adopt if they fitted into its quota.
+func (e *Engine) LacksRoom() bool {
+	return slices.ContainsFunc(e.sorted, func(t *topic) bool { return t.pins.noRoom && len(t.orphans()) > 0 })
+}
+
 // matters reports whether p is a value, or hides one now or under other write rules.
 func (t *topic) matters(p pin) bool {
 	key := p.Entry.Key

@@ -53,6 +53,7 @@ type Peer struct {
 	Reviews     bool // the same for 0.5
 	Behind      bool // it reports that it cannot take or store state
 	Unstored    bool // the same, but not for lack of memory
+	NoRoom      bool // it reports orphans that do not fit into its quota
 }
 
 // Space is this node's capacity on one topic.

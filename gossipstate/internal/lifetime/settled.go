@@ -28,6 +28,7 @@ type progress struct {
 	newAfter   time.Time // it joined after this, and so has no older value that it could lose
 	heard      time.Time
 	away       bool
+	lackedRoom time.Time // when it last had no room for its orphans
 
 	reportedAlive time.Time // on a follower: the member ran at this time or later, according to a report
 }
@@ -92,8 +93,19 @@ func (e *Engine) progressOf(m *liveness.Member) progress {
 		p.upTo = upTo
 	}
 	p.away = m.Status != liveness.Alive || e.now.Sub(p.settled()) > 3*settle
+	p.lackedRoom = e.lastLackedRoom(m.Owner)
 	return p
 }
+
+func (e *Engine) lastLackedRoom(id wire.ID) time.Time {
+	if e.node.Peer(id).NoRoom {
+		return e.now
+	}
+	return e.progress[id].lackedRoom
+}
+
+// mayBeAdopting reports whether the member has orphans left, or this node may not have received their copies yet.
+func (p progress) mayBeAdopting() bool { return p.upTo.Before(p.lackedRoom) }
 
 // inTouchUpTo is the least progress of a member that has been in touch all along.
 func (e *Engine) inTouchUpTo() time.Time { return e.now.Add(-2 * e.settleTime()) }
@@ -121,7 +133,7 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	next := map[wire.ID]progress{}
 	for _, id := range e.knownMembers() {
 		p := e.progress[id]
-		p.reportedAlive = e.now.Add(-e.settleTime())
+		p.reportedAlive, p.lackedRoom = e.now.Add(-e.settleTime()), e.lastLackedRoom(id)
 		// The member that has lately listed it may have been on this node's side of a partition, and this reporter on the other.
 		if listedLately := e.now.Sub(p.steady) < e.settleTime(); !listedLately {
 			p.upTo = later(upTo, p.upTo)
@@ -129,7 +141,8 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 		next[id] = p
 	}
 	for _, id := range lagging {
-		next[id] = progress{upTo: e.progress[id].upTo, reportedAlive: e.progress[id].reportedAlive, steady: e.now}
+		known := e.progress[id]
+		next[id] = progress{upTo: known.upTo, reportedAlive: known.reportedAlive, lackedRoom: e.lastLackedRoom(id), steady: e.now}
 	}
 	e.progress = next
 }
@@ -216,7 +229,7 @@ func (t *topic) progressOfAll(writers []wire.ID) time.Time {
 		case t.node.Lacks(id, t.name), t.access.ReadOnly(id):
 		case id == t.cfg.Self:
 			times = append(times, t.now)
-		case t.refused[id] != nil:
+		case t.refused[id] != nil, t.progress[id].mayBeAdopting():
 			return time.Time{} // this node has not seen what it has adopted
 		default:
 			times = append(times, t.progress[id].upTo)
