@@ -169,8 +169,8 @@ func (c *collector) worthCarrying(t *tree) bool {
 	return c.crowded(t)
 }
 
-// needed reports whether dropping tombstone e would bring back a value or a grant. Entries that the write rules hide count too,
-// since the rules may change.
+// needed reports whether dropping tombstone e could bring back a value or a grant. Any value that the write rules hide counts too.
+// The rules may change, and beside such a value a reader cannot recognize the deleted one as obsolete.
 func (c *collector) needed(e *Entry) bool {
 	s := c.state
 	if s.revokes(c.self, e) {
@@ -182,9 +182,12 @@ func (c *collector) needed(e *Entry) bool {
 	if c.forgetBefore == ForgetAll {
 		return false
 	}
-	others := append(s.Writers(e.Key), s.Hidden(e.Key)...)
-	return slices.ContainsFunc(others, func(r Record) bool {
-		return r.Owner != c.self && r.Live() && (Record{c.self, e}).beats(r)
+	isOtherValue := func(r Record) bool { return r.Owner != c.self && r.Live() }
+	if slices.ContainsFunc(s.Hidden(e.Key), isOtherValue) {
+		return true
+	}
+	return slices.ContainsFunc(s.Writers(e.Key), func(r Record) bool {
+		return isOtherValue(r) && (Record{c.self, e}).beats(r)
 	})
 }
 

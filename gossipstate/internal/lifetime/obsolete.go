@@ -117,20 +117,25 @@ func (t *topic) isObsolete(w *sourced) bool {
 	case isValue && t.isRevoked(arriving.Author):
 		return t.node.Peer(w.Owner).Reviews
 	case !w.Live() && t.predatesMark(arriving): // it counts as received
-	case t.received(w) == noEvidence, t.overwrittenWithoutRight(w):
+	case t.received(w) == noEvidence, t.precedesHidden(w, shown):
 		return false
 	}
 	return !t.holdsUnshown(w.Record)
 }
 
-// overwrittenWithoutRight reports whether w has left its copy for a value that a write rule hides. That replaces nothing
-// until a permitted writer adopts it.
-func (t *topic) overwrittenWithoutRight(w *sourced) bool {
-	if coveredBy(t.receipts.marks[w.source.Owner], w) != noEvidence {
-		return false // it was decided when that copy was dropped
+// precedesHidden reports whether w may have been replaced only by a value that a write rule hides. That replaces nothing
+// until a permitted writer adopts it. A delete may have come in between, so tombstones stay beside a hidden value.
+func (t *topic) precedesHidden(w *sourced, shown gossipstate.Record) bool {
+	for _, next := range t.state.Hidden(w.Entry.Key) {
+		switch {
+		case !next.Live(), writeOf(next).Clock <= writeOf(w.Record).Clock:
+		case next.Owner == w.source.Owner && coveredBy(t.receipts.marks[next.Owner], w) == noEvidence:
+			return true // only the copy with the hidden value counts w as received
+		case shown.Live() && isNewer(w.Record, shown):
+			return true // this node has fallen back to a still older value
+		}
 	}
-	next := t.state.GetOwned(w.source.Owner, w.Entry.Key)
-	return next.Live() && !t.permits(next.Owner, w.Entry.Key) && succeeds(next, w.Record)
+	return false
 }
 
 // holdsUnshown reports whether a copy has r, and only a write rule or a dispute keeps it from being shown.

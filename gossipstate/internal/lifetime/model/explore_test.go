@@ -20,6 +20,7 @@ type budget struct {
 	writes, collects, adopts, drops            uint8
 	newcomers, rules, snapshots, restoredDisks uint8
 	crashes                                    uint8 // a snapshot then stands for the last batch
+	lateRule                                   bool  // the rule forbids only lateWriter, and is made before a writer has caught up
 	deep                                       bool
 }
 
@@ -40,6 +41,8 @@ var models = map[string]budget{
 	"behind an older delete":       {nodes: 3, keys: 1, writes: 4, collects: 2, drops: 1},
 	"restored behind a new key":    {nodes: 3, keys: 1, writes: 3, collects: 2, adopts: 1, drops: 2, snapshots: 1, restoredDisks: 1},
 	"restored beside a newcomer":   {nodes: 3, keys: 1, writes: 3, collects: 2, adopts: 1, drops: 1, snapshots: 1, restoredDisks: 1},
+	"a write between two hidden":   {nodes: 3, keys: 1, writes: 3, adopts: 1, drops: 1, rules: 1, lateRule: true},
+	"a delete between two hidden":  {nodes: 3, keys: 1, writes: 3, collects: 1, adopts: 1, rules: 1, lateRule: true},
 	"retirement with adoption":     {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, deep: true},
 	"created again among three":    {nodes: 3, keys: 1, writes: 3, collects: 1, drops: 1, deep: true},
 	"a fourth node joins":          {nodes: 3, keys: 1, writes: 2, collects: 1, drops: 1, newcomers: 1, deep: true},
@@ -49,6 +52,12 @@ var models = map[string]budget{
 // openings holds the first steps of the models that are too large to explore from an empty network. They count against
 // the budget. Each leads towards a failure that the simulator has found.
 var openings = map[string][]string{
+	"a write between two hidden": {
+		"n1 sets k0", "n0 fetches n1 from n1", "n2 fetches n1 from n1", "n0 sets k0", "n1 fetches n0 from n0", "n1 sets k0",
+	},
+	"a delete between two hidden": {
+		"n1 sets k0", "n0 fetches n1 from n1", "n2 fetches n1 from n1", "n0 deletes k0", "n1 fetches n0 from n0", "n1 sets k0",
+	},
 	"behind an older delete": {"n1 sets k0", "n1 deletes k0", "n0 sets k0", "n2 fetches n0 from n0", "n2 deletes k0", "n2 drops n0"},
 	"restored behind a new key": {
 		"n1 sets k0", "n0 fetches n1 from n1", "n0 deletes k0", "n1 fetches n0 from n0", "n1 withdraws k0", "snapshot",
@@ -64,6 +73,9 @@ var openings = map[string][]string{
 
 // restoredNode is the node whose disk is copied and restored.
 const restoredNode = 1
+
+// lateWriter is the node that a late rule forbids. It is also the authority, so its objections and marks count.
+const lateWriter = 1
 
 type state struct {
 	network
@@ -108,9 +120,10 @@ func localSteps(b budget, n uint8) (steps []step) {
 		add("deletes", writes, func(s *state) bool { return s.clientWrite(n, key, true) })
 		add("withdraws", nil, func(s *state) bool { return s.withdraw(n, key) })
 		add("collects", func(b *budget) *uint8 { return &b.collects }, func(s *state) bool { return s.collect(n, key) })
+		add("gives up", nil, func(s *state) bool { return s.left.lateRule && s.giveUp(n, key) })
 		add("adopts", func(b *budget) *uint8 { return &b.adopts }, func(s *state) bool { return s.adopt(n, key) })
 	}
-	learn := func(s *state) bool { return s.nodes[ruleWriter].ruled && s.learnRule(n) }
+	learn := func(s *state) bool { return s.learnRule(n, s.nodes[ruleWriter].forbidden) }
 	return append(steps, step{fmt.Sprintf("n%d learns the rule", n), nil, learn, n})
 }
 
@@ -130,7 +143,7 @@ func peerSteps(b budget, n, peer uint8) (steps []step) {
 	return steps
 }
 
-// clientWrite leaves out the writes that the rule forbids, which may be lost. The first write is of key 0 on node 1, which
+// clientWrite leaves out the writes that the rule forbids, unless it is late. The first write is of key 0 on node 1, which
 // wins a tie with one peer and loses it with the other.
 func (s *state) clientWrite(n, key uint8, deletes bool) bool {
 	if s.count == 0 && s.left.crashes == 0 && (n != 1 || key != 0) {
@@ -140,7 +153,7 @@ func (s *state) clientWrite(n, key uint8, deletes bool) bool {
 	if n == restoredNode && s.left.crashes > 0 {
 		stored = &s.disk
 	}
-	return s.nodes[ruleWriter].permits(n) && s.put(n, key, deletes, s.past[n], stored)
+	return (s.left.lateRule || s.nodes[ruleWriter].permits(n)) && s.put(n, key, deletes, s.past[n], stored)
 }
 
 // join adds the newcomer after the writes and drops that it is to miss.
@@ -151,12 +164,15 @@ func (s *state) join() bool {
 
 // makeRule first lets the rule's writer catch up, as the command does.
 func (s *state) makeRule() bool {
+	if s.left.lateRule {
+		return s.learnRule(ruleWriter, 1<<lateWriter)
+	}
 	for n := range s.size {
 		if !s.holdsAll(&s.nodes[ruleWriter], &s.nodes[n]) {
 			return false
 		}
 	}
-	return s.learnRule(ruleWriter)
+	return s.learnRule(ruleWriter, 1<<nodes-1-1<<ruleWriter)
 }
 
 func (s *state) snapshot() bool {
@@ -200,7 +216,20 @@ func (s *state) replaces(a, b id) bool {
 	return s.writes[a].key == s.writes[b].key && s.writes[a].replaces.has(b)
 }
 
-// mayEnd reports whether w is a delete, or a chain of writes that replace or beat it ends in one.
+// mayBeLost reports whether w is a write of lateWriter that no permitted writer has shown.
+func (s *state) mayBeLost(w id) bool {
+	if !s.left.lateRule || s.nodes[ruleWriter].forbidden == 0 || s.writes[w].author != lateWriter {
+		return false
+	}
+	for n := range s.size {
+		if n != lateWriter && s.past[n].has(w) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayEnd reports whether w is a delete or may be lost, or a chain of writes that replace or beat it ends in such a write.
 func (s *state) mayEnd(w id, visited set) bool {
 	visited.add(w)
 	for next := id(1); next <= s.count; next++ {
@@ -211,7 +240,7 @@ func (s *state) mayEnd(w id, visited set) bool {
 			return true
 		}
 	}
-	return s.writes[w].deletes
+	return s.writes[w].deletes || s.mayBeLost(w)
 }
 
 // hasShownNewer reports whether n has shown a newer write that replaces or beats w. A value that has lost only to an
@@ -219,7 +248,7 @@ func (s *state) mayEnd(w id, visited set) bool {
 func (s *state) hasShownNewer(n uint8, w id) bool {
 	for other := w + 1; other <= s.count; other++ {
 		beaten := s.writes[other].key == s.writes[w].key && s.beats(other, w)
-		if s.past[n].has(other) && (beaten || s.replaces(other, w)) {
+		if s.past[n].has(other) && !s.mayBeLost(other) && (beaten || s.replaces(other, w)) {
 			return true
 		}
 	}
@@ -290,7 +319,7 @@ func (s *state) checkSettled() string {
 		switch {
 		case !s.isValue(final) && !s.mayEnd(w, 0):
 			return fmt.Sprintf("in the end write %d is lost", w)
-		case s.isValue(final) && s.replaces(w, final):
+		case s.isValue(final) && s.replaces(w, final) && !s.mayBeLost(w):
 			return fmt.Sprintf("in the end write %d is back", final)
 		}
 	}
@@ -377,7 +406,8 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
 		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
 		noOutlasting: "behind an older delete", noOutdated: "restored behind a new key",
-		noMarks: "retirement and return",
+		noMarks: "retirement and return", noFallback: "a write between two hidden",
+		noKeptTombstone: "a delete between two hidden",
 	} {
 		if models[model].deep && !*deep {
 			continue

@@ -5,7 +5,7 @@
 // drop any other owner's copy and fetch it again at any time, which stands for forgetting, evicting, retiring and
 // readmitting. Expiry is a delete.
 //
-// The model leaves out revocation, and owners that write on an old disk before they have recovered.
+// The model leaves out revocation, quotas, and owners that write on an old disk before they have recovered.
 package model
 
 import (
@@ -74,7 +74,7 @@ type node struct {
 	extra     set            // writes that count as received although none does
 	gaps      [nodes]version // the node is stale until a witness of each owner's version has reported
 	reported  set            // the peers that have reported since the latest gap
-	ruled     bool           // it has the write rule
+	forbidden set            // the nodes that the write rule forbids; empty until this node has the rule
 }
 
 type network struct {
@@ -99,12 +99,14 @@ const (
 	noOutlasting
 	noOutdated
 	noMarks
+	noFallback
+	noKeptTombstone
 )
 
-// ruleWriter is the only node that the write rule permits.
+// ruleWriter is the first node to have the write rule, which permits it.
 const ruleWriter = 2
 
-func (n *node) permits(owner uint8) bool { return !n.ruled || owner == ruleWriter }
+func (n *node) permits(owner uint8) bool { return !n.forbidden.has(id(owner)) }
 
 func (n *node) stale() bool { return n.gaps != [nodes]version{} }
 
@@ -265,10 +267,13 @@ func (m *network) collect(self, key uint8) bool {
 	if !e.withdrawn && !m.writes[e.write].deletes {
 		return false
 	}
-	for _, c := range n.copies {
-		other := c.entries[key]
-		if !e.withdrawn && !other.withdrawn && m.isValue(other.write) && m.beats(e.write, other.write) {
+	for owner, c := range n.copies {
+		switch other := c.entries[key]; {
+		case e.withdrawn, other.withdrawn, !m.isValue(other.write):
+		case m.beats(e.write, other.write):
 			return false
+		case !n.permits(uint8(owner)) && m.flaw != noKeptTombstone:
+			return false // see precedesHidden
 		}
 	}
 	own.version++
@@ -312,7 +317,7 @@ func (m *network) obsolete(n *node, e entry) bool {
 	key := m.writes[e.write].key
 	shown := m.shown(n, key)
 	switch {
-	case e.withdrawn, m.flaw == noRefusal, n.holds(key, e.write):
+	case e.withdrawn, m.flaw == noRefusal, n.holds(key, e.write), m.precedesHidden(n, e.write):
 		return false
 	case m.isValue(e.write) && newer(e.write, shown) && m.flaw != noOutlasting:
 		// It would show once the older write has gone.
@@ -323,6 +328,23 @@ func (m *network) obsolete(n *node, e entry) bool {
 		return false
 	}
 	return m.received(n, e.write)
+}
+
+// precedesHidden reports whether w may have been replaced only by a value that the write rule hides, which replaces nothing.
+// The node cannot tell whether a delete came in between, so the tombstone of such a delete must stay.
+func (m *network) precedesHidden(n *node, w id) bool {
+	written := m.writes[w]
+	shown := m.shown(n, written.key)
+	for owner := range m.size {
+		switch next := n.copies[owner].entries[written.key]; {
+		case n.permits(owner), next.withdrawn, !m.isValue(next.write), m.writes[next.write].clock <= written.clock:
+		case owner == written.author && written.version > n.marks[owner]:
+			return true
+		case m.isValue(shown) && newer(w, shown) && m.flaw != noFallback:
+			return true // the node shows a still older value
+		}
+	}
+	return false
 }
 
 // disputed reports whether e, in owner's copy, would replace a newer write although that write's author knows e to be obsolete.
@@ -418,7 +440,7 @@ func (m *network) holdsAll(n, peer *node) bool {
 // review takes a peer's report, once the node holds all that the peer does.
 func (m *network) review(self, from uint8) bool {
 	n, peer := &m.nodes[self], &m.nodes[from]
-	if self == from || n.ruled != peer.ruled || !m.holdsAll(n, peer) {
+	if self == from || n.forbidden != peer.forbidden || !m.holdsAll(n, peer) {
 		return false
 	}
 	for _, p := range peer.pins {
@@ -492,12 +514,43 @@ func (m *network) isEnded(n, peer *node, p pin) bool {
 	return m.received(peer, p.write) && !peer.stale() && !m.isValue(peer.pins[key].write)
 }
 
-func (m *network) learnRule(self uint8) bool {
+func (m *network) learnRule(self uint8, forbidden set) bool {
 	n := &m.nodes[self]
-	if n.ruled {
+	if n.forbidden == forbidden {
 		return false
 	}
-	m.change(n, false, func() { n.ruled = true })
+	m.change(n, false, func() { n.forbidden = forbidden })
+	return true
+}
+
+// giveUp ends a pin that waits in vain for an adoption: of its value, which this node may not write, or of a hidden successor.
+func (m *network) giveUp(self, key uint8) bool {
+	n := &m.nodes[self]
+	switch p := n.pins[key]; {
+	case !m.isValue(p.write), n.stale(), !m.writersHadTurn(self, key):
+		return false
+	case p.replaced && m.beats(m.best(n, key, true), p.write):
+		m.unpin(n, key)
+	case !p.replaced && !n.permits(self):
+		n.pins[key] = pin{}
+		n.undecided.add(p.write)
+		n.extra.remove(p.write)
+	default:
+		return false
+	}
+	return true
+}
+
+// writersHadTurn reports whether the other permitted writers have the rule, and the node holds all that they will adopt.
+func (m *network) writersHadTurn(self, key uint8) bool {
+	n := &m.nodes[self]
+	for i := range m.size {
+		switch writer := &m.nodes[i]; {
+		case i == self, !n.permits(i):
+		case n.forbidden == 0, writer.forbidden == 0, !m.holdsAll(n, writer), m.isOrphan(writer.pins[key]):
+			return false
+		}
+	}
 	return true
 }
 
