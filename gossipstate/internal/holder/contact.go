@@ -251,16 +251,22 @@ func (s *Sync) isComplete(topic string) bool {
 	switch _, _, both := s.Owners(topic); {
 	case !both, slices.Contains(s.deferred, topic):
 		return false
-	case s.lacksPeer(), s.mayHaveWithheld(topic):
+	case !s.knowsPeer(), s.mayHaveWithheld(topic):
 		return false
 	}
 	return !s.awaitsOwn(topic)
 }
 
-// lacksPeer reports whether the peer has state, but has not sent its own copy on members, as during its start. This node
-// cannot wait for a holder that it does not know, so it would take the peer's keys for absent.
-func (s *Sync) lacksPeer() bool {
-	return s.TheirContact(wire.Members) != contact.Empty && !s.h.IsMember(s.peer)
+// knowsPeer reports whether this node's copy of the peer on members agrees with the peer's hello. A starting peer withholds
+// that copy, so this node may have none or an old one. It would then not wait for the peer's keys.
+func (s *Sync) knowsPeer() bool {
+	if !s.h.IsMember(s.peer) {
+		return s.TheirContact(wire.Members) == contact.Empty // a new node has no keys yet
+	}
+	return !slices.ContainsFunc(s.h.names, func(topic string) bool {
+		_, _, both := s.Owners(topic)
+		return both && s.h.Omits(s.peer, topic)
+	})
 }
 
 // reportedContact returns the state of a topic for a hello. A node that still withholds its own keys is not current for others.
