@@ -68,7 +68,9 @@ func helpWait([]string) int {
 func helpStubborn([]string) int {
 	signal.Ignore(syscall.SIGTERM)
 	fmt.Println("waiting")
-	select {}
+	for {
+		time.Sleep(time.Hour) // the runtime would end an empty select as a deadlock
+	}
 }
 
 // helpHeadless is helpWait on other threads than the first, which has ended.
