@@ -170,7 +170,7 @@ func (c *collector) worthCarrying(t *tree) bool {
 }
 
 // needed reports whether dropping tombstone e could bring back a value or a grant. Any value that the write rules hide counts too.
-// The rules may change, and beside such a value a reader cannot recognize the deleted one as obsolete.
+// The rules may change. And while a value is hidden, readers accept an earlier one again, even if it was deleted.
 func (c *collector) needed(e *Entry) bool {
 	s := c.state
 	if s.revokes(c.self, e) {

@@ -258,7 +258,7 @@ func (s *Sync) isComplete(topic string) bool {
 }
 
 // knowsPeer reports whether this node's copy of the peer on members agrees with the peer's hello. A starting peer withholds
-// that copy, so this node may have none or an old one. It would then not wait for the peer's keys.
+// that copy, so this node may have none or an old one, and would then become current without the peer's keys.
 func (s *Sync) knowsPeer() bool {
 	if !s.h.IsMember(s.peer) {
 		return s.TheirContact(wire.Members) == contact.Empty // a new node has no keys yet

@@ -523,7 +523,7 @@ func (m *network) learnRule(self uint8, forbidden set) bool {
 	return true
 }
 
-// giveUp ends a pin that waits in vain for an adoption: of its value, which this node may not write, or of a hidden successor.
+// giveUp ends a pin if no permitted writer has adopted its value, or the successor that the rule hides.
 func (m *network) giveUp(self, key uint8) bool {
 	n := &m.nodes[self]
 	switch p := n.pins[key]; {
