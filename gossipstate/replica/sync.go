@@ -74,6 +74,9 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 	}
 	err = f(ctx, s)
 	result := s.Result(err == nil)
+	if !result.OK && result.Sent > 0 {
+		_ = p.Do(context.WithoutCancel(ctx), s.ForgetSent) // it fails only if the node has stopped
+	}
 	unfinished := (!result.OK || result.Truncated) && result.Repaired+result.Staged > 0
 	if unfinished && stream.Conn().Stat().Limited {
 		r.do(ctx, func(t *loop) { t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, stream.Conn(), id) }) })

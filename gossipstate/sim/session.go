@@ -109,6 +109,9 @@ func (s *session) ended(clean bool) {
 	for _, topic := range s.p.node.topics() {
 		s.Release(topic)
 	}
+	if !clean && s.Sent > 0 {
+		s.ForgetSent()
+	}
 	s.FlowEnded()
 	s.link.sessions--
 	s.link.dropIdleSketches()
@@ -286,7 +289,10 @@ func (s *session) sendEach(updates []wire.SyncUpdate, flow *policy.Flow, then fu
 		s.send(f)
 	}
 	s.FlowEnded()
-	s.Truncated = s.Truncated || len(updates) > 0
+	if len(updates) > 0 {
+		s.Truncated = true
+		s.ForgetSent()
+	}
 	s.send(&wire.SyncFrame{Done: true, More: len(updates) > 0})
 	then()
 }

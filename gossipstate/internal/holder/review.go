@@ -22,8 +22,13 @@ func reportFrames(topic string, r *lifetime.Report) (frames []*wire.SyncFrame) {
 }
 
 // TopicDone records that the initiator has fetched what the peer has of a topic. It returns the request for a review, or nil.
+// If the peer is still sending a copy in another session, it sets Truncated instead.
 func (s *Sync) TopicDone(topic string) []*wire.SyncFrame {
 	if _, _, both := s.Owners(topic); !both {
+		return nil
+	}
+	if s.lacksOffered(topic) {
+		s.Truncated, s.overlapped = true, true
 		return nil
 	}
 	now := s.h.env.Now()

@@ -62,6 +62,8 @@ type Sync struct {
 	slow     bool     // it has been a slow download
 	deferred []string // the topics on which it has left a copy to another session
 
+	overlapped bool // see policy.SessionResult.Overlapped
+
 	wasAlive bool // the peer, when the initiator sent its hello
 
 	repaired int // updates applied here
@@ -79,7 +81,10 @@ func (s *Sync) Result(ok bool) policy.SessionResult {
 	if s == nil {
 		return policy.SessionResult{}
 	}
-	return policy.SessionResult{OK: ok, Truncated: s.Truncated, Slow: s.slow, Repaired: s.repaired, Staged: s.staged, Sent: s.Sent}
+	return policy.SessionResult{
+		OK: ok, Truncated: s.Truncated, Overlapped: s.overlapped, Slow: s.slow,
+		Repaired: s.repaired, Staged: s.staged, Sent: s.Sent,
+	}
 }
 
 // Hello returns the initiator's hello for a session in which topics can be reconciled.
@@ -375,6 +380,7 @@ func (s *Sync) AnswerItems(list *wire.SyncItems) (diff reconcile.Difference, err
 	for i := range diff.Ask {
 		diff.Ask[i].Staged = tt.State.Staged(diff.Ask[i].Owner, s.peer)
 	}
+	s.noteOffered(list, diff.Ask)
 	return diff, nil
 }
 

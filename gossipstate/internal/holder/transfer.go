@@ -178,11 +178,11 @@ func (tt *Topic) claim(s *Sync, wants []wire.Want, offered []wire.Item, now time
 		return nil
 	}
 	return slices.DeleteFunc(wants, func(w wire.Want) bool {
-		i, _ := slices.BinarySearchFunc(offered, w.Owner, func(it wire.Item, owner wire.ID) int { return it.Owner.Compare(owner) })
-		if c := tt.claims[w.Owner]; c.holds(s, now) && c.offered == offered[i] {
+		item := offeredItem(offered, w.Owner)
+		if c := tt.claims[w.Owner]; c.holds(s, now) && c.offered == item {
 			return true
 		}
-		tt.claims[w.Owner] = claim{s, offered[i], now.Add(policy.SyncAlone)}
+		tt.claims[w.Owner] = claim{s, item, now.Add(policy.SyncAlone)}
 		return false
 	})
 }

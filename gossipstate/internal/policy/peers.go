@@ -24,13 +24,14 @@ type Peer struct {
 	TakesSyncs bool // it supports the sync protocol of this network
 	TakesBeats bool // it supports the beat protocol; followers do not
 
-	SyncAt      time.Time           // when the next sync is due; zero if none is scheduled
-	SyncBackoff time.Duration       // delay of the next sync, after syncs that repaired nothing
-	Syncing     bool                // a sync that this node started is running
-	Serving     int                 // running sessions that the peer started, except poll streams
-	pollStreams int                 // open poll streams of the peer; they stay open under load, and must not keep syncs from starting
-	Sent        map[Key]wire.Digest // what the running syncs have sent; see ShouldSend
-	syncLimit   *rate.Limiter       // limits the sessions that the peer starts
+	SyncAt      time.Time              // when the next sync is due; zero if none is scheduled
+	SyncBackoff time.Duration          // delay of the next sync, after syncs that repaired nothing
+	Syncing     bool                   // a sync that this node started is running
+	Serving     int                    // running sessions that the peer started, except poll streams
+	pollStreams int                    // open poll streams of the peer; they stay open under load, and must not keep syncs from starting
+	Sent        map[Key]wire.Digest    // what the running syncs have sent; see ShouldSend
+	Offered     map[string][]wire.Item // by topic: the copies that this node has requested in the peer's latest sync
+	syncLimit   *rate.Limiter          // limits the sessions that the peer starts
 
 	Stream       *BeatStream   // nil unless the peer is a neighbour
 	BeatsAt      time.Time     // earliest time to open a beat stream

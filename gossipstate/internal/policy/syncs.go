@@ -42,16 +42,17 @@ const (
 
 // SessionResult describes a finished sync or pull.
 type SessionResult struct {
-	OK        bool // it ended without an error
-	Truncated bool // one side used up its byte budget before it had sent everything
-	Slow      bool // updates arrived slowly
-	Repaired  int  // updates applied here
-	Staged    int  // new parts of multi-part updates received here
-	Sent      int  // update frames sent
+	OK         bool // it ended without an error
+	Truncated  bool // one side used up its byte budget before it had sent everything
+	Overlapped bool // it counts as truncated, because a copy was still arriving in the peer's own sync
+	Slow       bool // updates arrived slowly
+	Repaired   int  // updates applied here
+	Staged     int  // new parts of multi-part updates received here
+	Sent       int  // update frames sent
 }
 
-// progressed reports whether the session moved any data, so that resuming it is worthwhile.
-func (r SessionResult) progressed() bool { return r.Repaired+r.Staged+r.Sent > 0 }
+// progressed reports whether data has moved, so that resuming the session is worthwhile.
+func (r SessionResult) progressed() bool { return r.Repaired+r.Staged+r.Sent > 0 || r.Overlapped }
 
 // SyncConfig holds the settings of Syncs.
 type SyncConfig struct {
@@ -262,6 +263,6 @@ func (p *Peer) ShouldSend(topic string, d *wire.Digest) bool {
 
 func (p *Peer) sessionEnded() {
 	if !p.InSession() {
-		p.Sent = nil
+		p.Sent, p.Offered = nil, nil
 	}
 }

@@ -130,7 +130,12 @@ func (s *Session) sendUpdates(ctx context.Context, topic string, wants []wire.Wa
 			}
 		}
 	}
-	s.Truncated = s.Truncated || truncated
+	if truncated {
+		s.Truncated = true
+		if err := s.node.Do(ctx, s.ForgetSent); err != nil {
+			return err
+		}
+	}
 	return s.Send(&wire.SyncFrame{Done: true, More: truncated})
 }
 
