@@ -31,6 +31,9 @@ func offeredItem(items []wire.Item, owner wire.ID) wire.Item {
 
 // lacksOffered reports whether this node has requested a copy in an overlapping sync of the peer, and does not hold it yet.
 func (s *Sync) lacksOffered(topic string) bool {
+	if s.link == nil { // a reader has no link to the member whose feed it reads
+		return false
+	}
 	return slices.ContainsFunc(s.link.Offered[topic], func(offered wire.Item) bool {
 		held, _ := s.h.topics[topic].State.Item(offered.Owner)
 		return cmp.Or(cmp.Compare(held.Generation, offered.Generation), cmp.Compare(held.Version, offered.Version)) < 0
