@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -98,5 +99,37 @@ func TestACopyThatATruncatedSyncLeftOutIsSentInTheNextOne(t *testing.T) {
 			}
 		}
 		require.ElementsMatch(t, []gossipstate.ID{n.self, other.self}, owners)
+	})
+}
+
+func TestTheSyncOfAJoinedTopicIsIncompleteIfAnOverlappingSyncFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n, p := c.start(), c.raw()
+		c.dial(p.host, n.host)
+		p.set(t, "color", "red")
+		p.join(n)
+		start := make(chan struct{})
+		defer close(start)
+		p.serveWithoutUpdates(n, start)
+		start <- struct{}{}
+		within(t, 5*time.Second, "the first sync has ended", func() bool { return n.count(CountSync, "equal") == 1 })
+
+		p.write(t, "main", gossipstate.Mutation{Key: "size", Value: []byte("large")})
+		other := p.exchange(n, "main", p.id)
+		result := make(chan error, 1)
+		go func() { result <- n.syncTopic(t.Context(), p.host.ID(), "main") }()
+		synctest.Wait()
+		require.NoError(t, other.Reset())
+		within(t, time.Second, "the peer's sync has failed", func() (ended bool) {
+			n.inLoop(t, func(l *loop) { ended = !l.links[p.host.ID()].InSession() })
+			return ended
+		})
+
+		start <- struct{}{}
+		require.ErrorIs(t, <-result, errHolderBehind)
+
+		synctest.Wait()
+		n.inLoop(t, func(l *loop) { assert.Empty(t, l.links[p.host.ID()].Offered, "after the last session") })
 	})
 }

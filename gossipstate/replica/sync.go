@@ -119,7 +119,12 @@ func (r *Replica) openSession(ctx context.Context, req syncRequest, f sessionFun
 	}
 	defer resetWith(ctx, stream)()
 	var hello *wire.SyncHello
-	begin := func(_ *loop, _ *link, s *session.Session) { state, hello = s.Sync, s.Hello(req.topics) }
+	begin := func(t *loop, l *link, s *session.Session) {
+		state, hello = s.Sync, s.Hello(req.topics)
+		if len(req.topics) > 0 {
+			t.compareUntilDone(ctx, l)
+		}
+	}
 	if err := r.withSession(ctx, stream, begin, func(ctx context.Context, s *session.Session) error {
 		if req.peek != "" {
 			hello.Topics = append(hello.Topics, wire.SyncSummary{Topic: req.peek})
@@ -134,6 +139,15 @@ func (r *Replica) openSession(ctx context.Context, req syncRequest, f sessionFun
 		return state, fmt.Errorf("syncing with %s: %w", req.peer, err)
 	}
 	return state, stream.Close()
+}
+
+// compareUntilDone records a comparison with l that lasts until ctx ends. The session's caller does not wait for the loop
+// to record the end, because the loop may be blocked by its disk.
+func (t *loop) compareUntilDone(ctx context.Context, l *link) {
+	l.BeginComparison()
+	context.AfterFunc(ctx, func() {
+		_ = t.r.do(context.WithoutCancel(ctx), func(*loop) { l.EndComparison() }) // it fails only if the node has stopped
+	})
 }
 
 // syncWith reconciles every common topic with p.

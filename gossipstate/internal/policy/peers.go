@@ -27,6 +27,7 @@ type Peer struct {
 	SyncAt      time.Time              // when the next sync is due; zero if none is scheduled
 	SyncBackoff time.Duration          // delay of the next sync, after syncs that repaired nothing
 	Syncing     bool                   // a sync that this node started is running
+	comparing   int                    // running sessions that this node started to compare topics, scheduled or not
 	Serving     int                    // running sessions that the peer started, except poll streams
 	pollStreams int                    // open poll streams of the peer; they stay open under load, and must not keep syncs from starting
 	Sent        map[Key]wire.Digest    // what the running syncs have sent; see ShouldSend

@@ -261,8 +261,22 @@ func (p *Peer) ShouldSend(topic string, d *wire.Digest) bool {
 	return true
 }
 
+// BeginComparison keeps Offered until the matching EndComparison. A sync that Syncs has not scheduled, such as that of a
+// joined topic, must still know at its end which copies an overlapping sync has failed to deliver.
+func (p *Peer) BeginComparison() { p.comparing++ }
+
+// EndComparison ends what BeginComparison began.
+func (p *Peer) EndComparison() {
+	p.comparing--
+	p.sessionEnded()
+}
+
 func (p *Peer) sessionEnded() {
-	if !p.InSession() {
-		p.Sent, p.Offered = nil, nil
+	if p.InSession() {
+		return
+	}
+	p.Sent = nil
+	if p.comparing == 0 {
+		p.Offered = nil
 	}
 }
