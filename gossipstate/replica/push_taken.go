@@ -1,0 +1,46 @@
+// This file recognizes pushed messages that the node has already taken.
+
+package replica
+
+import (
+	"sync"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// takenGeneration is how many of the latest messages are always recognized.
+const takenGeneration = 1024
+
+// takenMessages maps the signatures of recent messages to their owners. It holds at most two generations of them. The zero
+// value is empty, and is safe for concurrent use.
+//
+// It does not allocate for each message. The elements of an LRU list outlived a flood on pages that were otherwise empty,
+// and kept 1 MiB in use for 128 KiB of data (measured).
+type takenMessages struct {
+	mu           sync.Mutex
+	newer, older map[[64]byte]wire.ShortID
+}
+
+func (t *takenMessages) add(signature [64]byte, owner wire.ShortID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.newer) == takenGeneration {
+		t.newer, t.older = t.older, t.newer
+		clear(t.newer)
+	}
+	if t.newer == nil {
+		t.newer = map[[64]byte]wire.ShortID{}
+	}
+	t.newer[signature] = owner
+}
+
+// owner returns the owner of the message with that signature, or false if the message is not a recent one.
+func (t *takenMessages) owner(signature [64]byte) (wire.ShortID, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if owner, found := t.newer[signature]; found {
+		return owner, true
+	}
+	owner, found := t.older[signature]
+	return owner, found
+}
