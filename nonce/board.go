@@ -63,15 +63,15 @@ type job struct {
 	agreed       agreement // of an exec job; see agree
 	shareProblem Problem   // nil unless the job needs shares
 
-	workers  map[ID]*record
-	changed  bool     // reported, done and claimed are out of date; see tally
-	shrunk   bool     // reported has cells that some worker took back
-	reported RangeSet // union of the workers' done cells
-	done     RangeSet // the reported cells that count; see counted
-	claimed  uint64   // reported nonces, summed over workers: what is above the union was done twice
-	hits     int      // verified results, summed over workers
-	end      End      // the submitter's end record, if it is valid; see keep
-	outcome  outcome  // the outcome record that counts; see chooseOutcome
+	workers  map[ID]*record // nil if empty
+	changed  bool           // reported, done and claimed are out of date; see tally
+	shrunk   bool           // reported has cells that some worker took back
+	reported RangeSet       // union of the workers' done cells
+	done     RangeSet       // the reported cells that count; see counted
+	claimed  uint64         // reported nonces, summed over workers: what is above the union was done twice
+	hits     int            // verified results, summed over workers
+	end      End            // the submitter's end record, if it is valid; see keep
+	outcome  outcome        // the outcome record that counts; see chooseOutcome
 
 	// Of an exec job:
 	round         uint64   // see Board.Round
@@ -355,7 +355,7 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 			return false, refuse(TooManyJobs, "%v works on %d jobs already", owner, MaxWorkerJobs)
 		}
 		r = &record{segments: make(map[int]segment)}
-		j.workers[owner] = r
+		j.addRecord(owner, r)
 		b.works[owner]++
 	}
 	var err error
@@ -393,7 +393,7 @@ func (b *Board) tidy(j *job, w ID) {
 	pages := len(r.segments) + len(r.pages) + len(r.journal.pages) + len(r.input)
 	if !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && pages == 0 {
 		j.recount(r)
-		delete(j.workers, w)
+		j.removeRecord(w)
 		release(b.works, w)
 	}
 }
@@ -582,7 +582,7 @@ func (j *job) check(claim Result) error {
 func (b *Board) job(id JobID) *job {
 	j := b.jobs[id]
 	if j == nil {
-		j = &job{id: id, contact: &b.contact, workers: make(map[ID]*record)}
+		j = &job{id: id, contact: &b.contact}
 		b.jobs[id] = j
 	}
 	return j
@@ -592,6 +592,21 @@ func (b *Board) job(id JobID) *job {
 func (b *Board) forget(j *job) {
 	if !j.defined && j.ended == 0 && len(j.workers) == 0 {
 		delete(b.jobs, j.id)
+	}
+}
+
+func (j *job) addRecord(worker ID, r *record) {
+	if j.workers == nil {
+		j.workers = make(map[ID]*record)
+	}
+	j.workers[worker] = r
+}
+
+// removeRecord frees the map with its last record. A withdrawn job is kept for display, and an empty map keeps its size.
+func (j *job) removeRecord(worker ID) {
+	delete(j.workers, worker)
+	if len(j.workers) == 0 {
+		j.workers = nil
 	}
 }
 
