@@ -68,9 +68,9 @@
 // that dial, three malicious accusers could repeatedly have any member declared dead until its next beat.
 //
 // A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that all nodes
-// have known for Probation, and the member must stay unheard for the whole timeout. As long as one honest path to the
-// member exists, its next beat refutes each accusation. An accuser that is often refuted is ignored for a time, and its
-// reports of refused connections never shorten a timeout again.
+// have known for Probation, and the member must stay unheard for the whole timeout. Its next beat refutes each
+// accusation, but during a flood of identities that beat may reach a distant node too late. An accuser that is often
+// refuted is ignored for a time, and its reports of refused connections never shorten a timeout again.
 //
 // # Accusing
 //
