@@ -56,8 +56,9 @@
 // A live accuser is alive in this table and is not being ignored. One of them must be this node, or have been known for
 // Probation or since this node's own first Probation. A suspect whose timeout has expired, and which lacks only a
 // quorum, is not counted in n. Tables with the same state and newest beats therefore agree within one timeout. They may
-// need Probation longer if all accusers are new to one of them, or one is ignored by it or was recently dead. A dead
-// member stays dead until a newer proof of life arrives.
+// need Probation longer if all accusers are new to one of them, or one is ignored by it or was recently dead, and three
+// background periods longer if the member still answers the dials of one of them. A dead member stays dead until a newer
+// proof of life arrives.
 //
 // An initial accusation (Accusation.Early) only raises suspicion. It counts towards the quorum when its author confirms
 // it because the suspicion has lasted, and only then do other nodes add theirs. A member that is paused and resumes in
@@ -67,10 +68,11 @@
 // are trusted (Config.Trusting) and this node's own dial is refused too, the timeout is only RefusedTimeout. Without
 // that dial, three malicious accusers could repeatedly have any member declared dead until its next beat.
 //
-// A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that all nodes
-// have known for Probation, and the member must stay unheard for the whole timeout. Its next beat refutes each
-// accusation, but during a flood of identities that beat may reach a distant node too late. An accuser that is often
-// refuted is ignored for a time, and its reports of refused connections never shorten a timeout again.
+// A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that has been
+// known for Probation, and the member must stay unheard for the whole timeout. That is not enough where members are not
+// trusted: a node then probes the member before the verdict. If the member answers the dial, or a neighbour has a newer
+// beat, the accusations do not make it dead. An accuser that is often refuted is ignored for a time, and its reports of
+// refused connections never shorten a timeout again.
 //
 // # Accusing
 //
@@ -137,6 +139,8 @@
 //     (TestAPartitionedAccuserDoesNotCountAtOnce)
 //  21. In this node's first Probation, a verdict waits for an unverified beat that may refute it.
 //     (TestARefutationWaitsUntilItCanBeChecked)
+//  22. Unless members are trusted, a node that does not accuse the suspect itself probes it, at a limited rate. Without
+//     a failed probe, the verdict waits for MissedBeats expected intervals. (TestAccusationsOfOthersAreVerified)
 //
 // Rules 17 to 21 matter in large networks, where a refutation can wait behind hundreds of digests. Each prevents false
 // deaths that were seen among 1,000 simulated nodes; runs with up to 200 nodes have not needed them. A refused port is

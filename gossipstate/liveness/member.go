@@ -163,7 +163,8 @@ type member struct {
 	unlisted      bool      // this node would accuse it, but the accusation list is full
 	separated     bool      // it became suspect as a neighbour, or this node accuses it: see checkMissedAnchor
 
-	report *report // the latest accusation of it by a read-only member; may be nil
+	report       *report       // the latest accusation of it by a read-only member; may be nil
+	verification *verification // the latest check of other members' accusations; may be nil
 
 	firstSeen    time.Time    // when it was first seen
 	accuses      []Accusation // its published accusations

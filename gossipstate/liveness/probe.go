@@ -12,8 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Probe asks the caller to check on Owner before this node accuses it. A probe without Via may also verify a report
-// that Owner's port refuses connections.
+// Probe asks the caller to check on Owner before this node accuses it, or to verify the accusations of other members.
 type Probe struct {
 	Owner wire.ID
 	// Via lists at most MaxVia neighbours to send Question to, which asks for their newest beat of Owner. A neighbour
@@ -39,6 +38,8 @@ const (
 	// because the kernel accepts connections for a stopped process too. A member that was reached gets MissedBeats more
 	// intervals, up to MaxReprieves times.
 	Reached
+	// NotDialled means that this node skipped its own dial, because too many were in progress.
+	NotDialled
 )
 
 // probeState is a probe that is in progress or has failed.
@@ -68,8 +69,7 @@ func (t *Table) startProbe(m *member, c cause, now time.Time) {
 	}
 	p := Probe{
 		Owner: m.owner, Via: t.via(m), Dial: c != refused && c != unanswered,
-		Question: wire.BeatProbe{Owner: m.owner, Anchor: m.digest.BeatAnchor.Name(), Index: m.verifier.index},
-		Deadline: now.Add(ProbeTimeout),
+		Question: m.question(), Deadline: now.Add(ProbeTimeout),
 	}
 	if c == none { // wait for the last beat that m may miss
 		if last := m.silentSince.Add(m.arrivals.silence(t.cfg.PhiSuspect)); last.After(p.Deadline) {
@@ -84,6 +84,11 @@ func (t *Table) startProbe(m *member, c cause, now time.Time) {
 	if m.probe.asked > 0 {
 		t.queueProbe(p)
 	}
+}
+
+// question returns the request for a newer beat of m than this node has.
+func (m *member) question() wire.BeatProbe {
+	return wire.BeatProbe{Owner: m.owner, Anchor: m.digest.BeatAnchor.Name(), Index: m.verifier.index}
 }
 
 // canQueueProbe reports whether the probe queue has space. If not, it counts the probe as postponed to a later Tick.
@@ -123,8 +128,8 @@ func (t *Table) via(m *member) []wire.ID {
 }
 
 // Probed records one answer to a Probe. via is the neighbour that answered, or this node for its own dial. The answer
-// is ignored if it was not requested or if a newer beat of owner has already ended the probe, except that this node's
-// own PortRefused is always recorded.
+// is ignored if it was not requested or if a newer beat of owner has already ended the probe, except that the result
+// of this node's own dial is always recorded.
 func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Transition {
 	now = t.observe(now)
 	m := t.members[owner]
@@ -135,7 +140,10 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 	if portRefused {
 		m.portRefused()
 	}
-	if m.probe == nil {
+	if via == t.self {
+		m.recordDial(answer)
+	}
+	if m.probe == nil || answer == NotDialled {
 		return nil
 	}
 	i := slices.Index(m.probe.awaiting, via)

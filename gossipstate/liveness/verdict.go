@@ -124,7 +124,11 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	if m.status == Alive {
 		return t.setStatus(m, Suspect, t.describeSuspicion(m, n, need, timeout, now), now)
 	}
-	if n.counted < need || now.Sub(m.suspected) < timeout || t.mayBeRefuted(m, now) {
+	t.verify(m, timeout, now)
+	if n.counted < need || now.Sub(m.suspected) < timeout {
+		return nil
+	}
+	if t.mayBeRefuted(m, now) || t.awaitsVerification(m, now) {
 		return nil
 	}
 	return t.setStatus(m, Dead, t.describeSuspicion(m, n, need, timeout, now), now)

@@ -82,6 +82,7 @@ func (e *Engine) sendProbes(now time.Time) {
 		}
 		if p.Dial && !e.dial(dialRequest{Dial: Dial{p.Owner, e.stream(p.Owner)}}, p.Deadline, now) {
 			e.count(CountProbe, "busy")
+			e.table.Probed(p.Owner, e.me.ID, liveness.NotDialled, now) // this answer changes no status
 		}
 	}
 }
