@@ -158,9 +158,21 @@ func (c *checker) started(p *process) {
 	c.checked[p], c.dirty[p.node] = 0, true
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
 		state := mainStateOf(p)
-		c.shows(p, key, state.Visible(state.Get(key)))
+		r := state.Visible(state.Get(key))
+		if c.revokedOnDisk(p, key, r) {
+			c.note(key, "  n%d starts without the value of a revoked author", p.node.index)
+			c.dropRevoked(p.node, key)
+		}
+		c.shows(p, key, r)
 	}
 	c.flushed(p)
+}
+
+// revokedOnDisk reports whether p, which starts with r for key, lacks its last value because its stored access list revokes
+// the author. The checker copies a node's readings only after a complete flush, so a power cut can leave the disk ahead of them.
+func (c *checker) revokedOnDisk(p *process, key string, r gossipstate.Record) bool {
+	was := c.memory[p.node][key].value
+	return was != nil && c.valueOf(r) != was && isRevoked(accessListOf(p), was.node.id)
 }
 
 func (c *checker) flushed(p *process) {
