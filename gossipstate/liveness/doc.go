@@ -70,8 +70,9 @@
 //
 // A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that has been
 // known for Probation, and the member must stay unheard for the whole timeout. That is not enough where members are not
-// trusted: a node then probes the member before the verdict. If the member answers the dial, or a neighbour has a newer
-// beat, the accusations do not make it dead. An accuser that is often refuted is ignored for a time, and its reports of
+// trusted: a node then probes the member before the verdict. A neighbour's newer beat refutes the accusations, and an
+// answered dial gives the member three background periods to be heard.
+// An accuser that is often refuted is ignored for a time, and its reports of
 // refused connections never shorten a timeout again.
 //
 // # Accusing
