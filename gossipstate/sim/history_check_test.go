@@ -84,7 +84,8 @@ type checker struct {
 	byValue      map[string]*write
 	memory, disk map[*node]readings
 	dirty        map[*node]bool
-	checked      map[*process]uint64 // the sum of its copies when it was last read in full
+	checked      map[*process]uint64     // the sum of its copies when it was last read in full
+	lastDrop     map[*node]time.Duration // when it last dropped an owner
 	// forgotten holds the writes that an exception lets return: their author was revoked and then admitted again.
 	forgotten writeSet
 	log       []logLine
@@ -101,6 +102,7 @@ func newChecker(s *Sim) *checker {
 		s: s, writes: map[string][]*write{}, byValue: map[string]*write{},
 		memory: map[*node]readings{}, disk: map[*node]readings{},
 		dirty: map[*node]bool{}, checked: map[*process]uint64{}, forgotten: writeSet{},
+		lastDrop: map[*node]time.Duration{},
 	}
 	s.watcher = c
 	return c
@@ -281,6 +283,7 @@ func (c *checker) valueOf(r gossipstate.Record) *write {
 func (c *checker) decided(p *process, ready *lifetime.Ready) {
 	for _, gone := range ready.Gone {
 		c.note("", "  n%d drops n%d", p.node.index, c.s.byID[gone.Owner].index)
+		c.lastDrop[p.node] = c.s.Now()
 	}
 	for _, o := range ready.Overrides {
 		for _, key := range o.Keys {

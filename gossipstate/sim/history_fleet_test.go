@@ -82,6 +82,7 @@ func (f *fleet) settle() {
 	}
 	f.unloadAll()
 	f.wait(day + day/4)
+	f.awaitFollowerReview()
 	f.awaitFollowerExpiry()
 	if f.s.violation != nil {
 		return
@@ -97,6 +98,34 @@ func (f *fleet) settle() {
 		f.checkWriteSpreads(n)
 	}
 	f.round++
+}
+
+// awaitFollowerReview gives followers the documented time to give up a lost value after they have dropped its writer. They
+// wait two settling periods for a holder to adopt it, and ask for a review at least twice per period.
+func (f *fleet) awaitFollowerReview() {
+	const settlingPeriod = day / 4
+	until := f.s.Now()
+	for _, n := range f.readers() {
+		if n.follows && f.showsLostValue(n) {
+			until = max(until, f.lastDrop[n]+2*settlingPeriod+settlingPeriod/2)
+		}
+	}
+	if until > f.s.Now() {
+		f.wait(until - f.s.Now())
+	}
+}
+
+// showsLostValue reports whether n shows a value that an exception covers and that no holder shows.
+func (f *fleet) showsLostValue(n *node) bool {
+	for key, r := range f.memory[n] {
+		if r.value == nil || !r.value.mayBeLost {
+			continue
+		}
+		if !slices.ContainsFunc(f.holders(), func(holder *node) bool { return f.memory[holder][key].value == r.value }) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitFollowerExpiry gives followers the documented time to hide the values that have just expired.
