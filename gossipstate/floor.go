@@ -187,8 +187,14 @@ func (c *collector) needed(e *Entry) bool {
 		return true
 	}
 	return slices.ContainsFunc(s.Writers(e.Key), func(r Record) bool {
-		return isOtherValue(r) && (Record{c.self, e}).beats(r)
+		return isOtherValue(r) && (Record{c.self, e}).beats(r) && !c.outlived(e, r)
 	})
+}
+
+// outlived reports whether the Guard lets tombstone e go although it beats value.
+func (c *collector) outlived(e *Entry, value Record) bool {
+	limiter, ok := c.state.merged.guard.(tombstoneLimiter)
+	return ok && limiter.Outlived(Record{c.self, e}, value)
 }
 
 // Tombstones returns owner's tombstones, in no particular order. It takes time in proportion to their number.

@@ -23,10 +23,12 @@ type Guard interface {
 	HasDropped() bool
 }
 
-// tombstoneLimiter is a Guard that decides how many tombstones which hide nothing an owner keeps.
+// tombstoneLimiter is a Guard that limits the tombstones which an owner keeps.
 type tombstoneLimiter interface {
-	// TombstoneLimit returns that number, given the oldest tombstone and the number that applies without a Guard.
+	// TombstoneLimit returns how many that hide nothing it keeps, given the oldest and the number that applies without a Guard.
 	TombstoneLimit(oldest *Entry, usual int) int
+	// Outlived reports whether a tombstone need not stay for the sake of a value that it beats.
+	Outlived(tombstone, value Record) bool
 }
 
 // clockKeeper is a Guard that knows of entries which have left the State.

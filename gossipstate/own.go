@@ -86,7 +86,7 @@ const ForgetAll uint64 = math.MaxUint64
 // Existing keys are overwritten, and the last mutation of a key wins.
 //
 // Tombstones older than forgetBefore (Unix ms) are dropped. Newer ones are dropped too if there are too many or the quota would be
-// exceeded. A tombstone that hides another owner's live entry is always kept.
+// exceeded. A tombstone that hides another owner's live entry is kept, unless the Guard of a trusted network lets it go.
 //
 // Possible errors are *KeyError, *ValueTooLargeError, *QuotaError, ErrClockExhausted, ErrVersionExhausted and ErrNotFound, which is
 // returned for a Delete of a key that no owner has live, or a Withdraw of a key that self does not have.

@@ -186,6 +186,25 @@ func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 	require.Empty(t, n[0].proc.Life.Behind())
 }
 
+func TestATombstoneOutlastsItsTimeToLiveWhileItHidesAConcurrentValue(t *testing.T) {
+	t.Parallel()
+	f := newFleet(1, 3, false)
+	f.form()
+	n := f.machines
+	f.s.Partition([]int{2})
+	f.set(n[1], "a")
+	f.delete(n[1], "a")
+	f.wait(spread)
+	f.set(n[2], "a")
+	f.wait(spread)
+	f.setDiskFull(n[2], true) // so that it cannot withdraw the value
+	f.heal()
+	f.wait(historyTombstoneTTL + day)
+	require.Nil(t, f.s.violation)
+	require.True(t, mainStateOf(n[1].proc).GetOwned(n[2].id, "a").Live())
+	require.False(t, mainStateOf(n[1].proc).Get("a").Live())
+}
+
 func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
