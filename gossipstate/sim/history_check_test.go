@@ -303,7 +303,7 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 	}
 	c.note(key, "  n%d shows %s", p.node.index, c.describeRecord(r))
 	next := reading{value: now, past: was.past, asCopy: r.Live() && r.Author() != r.Owner, received: was.received}
-	fellBack := now == nil && r.Entry != nil && r.Entry.Clock < was.value.clock
+	fellBack := now == nil && r.Entry != nil && ranksBelow(r, was.value)
 	switch {
 	case p.node.follows && fellBack && c.excuseOnlyHolderAway(p, was, now):
 		next = reading{}
@@ -320,6 +320,11 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		delete(next.past, now)
 	}
 	c.remember(p.node, key, next)
+}
+
+// ranksBelow reports whether r loses to w by the merge order: the clock, and then the author.
+func ranksBelow(r gossipstate.Record, w *write) bool {
+	return cmp.Or(cmp.Compare(r.Entry.Clock, w.clock), r.Author().Compare(w.node.id)) < 0
 }
 
 // pastAfterDelete adds to a node's past the value that has gone, and the delete that r stands for.
