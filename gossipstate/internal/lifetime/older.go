@@ -30,7 +30,8 @@ func handoverMarks(handovers [][]byte) (marks []mark) {
 		}
 		n, lineage := notices[0], wire.Lineage(value[len(keeper.EncodeNotices(notices[:1])):])
 		d := wire.Digest{Owner: n.Owner, Generation: n.Generation, Version: n.Version, Lineage: lineage}
-		marks = append(marks, marksOf(&d, uint64(n.At))...)
+		d.Floor = d.Version // a handover does not say which keys the copy had
+		marks = append(marks, marksOf(&d, uint64(n.At), 0)...)
 	}
 	return marks
 }

@@ -26,61 +26,6 @@ const (
 	maxExceptions = 4096
 )
 
-// mark says that a node has received an owner's commits of one generation, up to a version.
-type mark struct {
-	Owner      wire.ID
-	Generation wire.Generation
-	Version    wire.Version
-	Newest     uint64 // the latest origin.Write.Time in the dropped copy
-	AndEarlier bool   // it also stands for all earlier generations
-	Hearsay    bool   // it comes from a peer that may write less than this node, and so cannot end a key under a rule
-}
-
-// marksOf returns the marks for the state under d.
-func marksOf(d *wire.Digest, newest uint64) (marks []mark) {
-	history := origin.HistoryOf(d)
-	for _, a := range history.Ancestors {
-		marks = append(marks, mark{Owner: d.Owner, Generation: a.Generation, Version: a.Version, Newest: newest})
-	}
-	if history.Trimmed != 0 {
-		trimmed := marks[0]
-		trimmed.Generation, trimmed.AndEarlier = history.Trimmed, true
-		marks = append(marks, trimmed)
-	}
-	return marks
-}
-
-// marksOfHeld is like marksOf for one key of a held copy. The trimmed part of a lineage may hide a lost disk, so a write from
-// there counts only if the copy accounts for it, or its floor has passed it.
-func marksOfHeld(d *wire.Digest, accounted bool) []mark {
-	marks := marksOf(d, 0)
-	if last := &marks[len(marks)-1]; last.AndEarlier && !accounted {
-		last.Version = min(last.Version, d.Floor)
-	}
-	return marks
-}
-
-func (m *mark) covers(w *sourced) bool {
-	switch s := &w.source; {
-	case s.Version == 0, s.Version > m.Version:
-		return false
-	case s.Generation == m.Generation:
-		return true
-	case s.Generation < m.Generation:
-		return m.AndEarlier
-	case s.Trimmed == 0:
-		return false
-	}
-	// The owner has restarted so often that it no longer lists m. On a restored disk it would use the versions again.
-	return m.Generation <= w.source.Trimmed && writeOf(w.Record).Time() <= m.Newest
-}
-
-func (m mark) checksum() uint64 {
-	m.Newest = 0 // holders can differ in it
-	hash := wire.Sum(appendRows(nil, []mark{m}))
-	return binary.BigEndian.Uint64(hash[:])
-}
-
 // MarksSum returns a checksum of a topic's marks, or 0 if it has none.
 func (e *Engine) MarksSum(name string) uint64 { return e.topics[name].receipts.sum }
 
@@ -343,7 +288,7 @@ func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep b
 	case !keep:
 		t.receipts.discount(d.Owner, newest)
 	default:
-		for _, m := range marksOf(d, newest) {
+		for _, m := range marksOf(d, newest, filterOf(entries)) {
 			t.receipts.add(m)
 		}
 	}

@@ -54,7 +54,7 @@ func TestTheLargestReportFitsAndLongerListsAreRefused(t *testing.T) {
 		orphans: make([]writeID, maxExceptions), lagging: make([]wire.ID, wire.MaxOwners),
 	}
 	encoded := r.Encode()
-	require.Len(t, encoded, 30+16384*(48+64+48+32)+8192*58+2*4096*32, "the sizes of PROTOCOL.md")
+	require.Len(t, encoded, 30+16384*(48+64+48+32)+8192*74+2*4096*32, "the sizes of PROTOCOL.md")
 	require.LessOrEqual(t, len(encoded), MaxReport)
 	parsed, err := ParseReport(encoded)
 	require.NoError(t, err)
