@@ -162,11 +162,22 @@ func residentKiB(b testing.TB, pid int) int { return statusKiB(b, pid, "VmRSS:")
 // statusKiB is a size from /proc/PID/status; name ends with a colon.
 func statusKiB(b testing.TB, pid int, name string) int {
 	b.Helper()
-	_, rest, found := strings.Cut(readProc(b, pid, "status"), name)
-	require.True(b, found, name)
-	kib, err := strconv.Atoi(strings.Fields(rest)[0])
+	kib, err := readStatusKiB(pid, name)
 	require.NoError(b, err)
 	return kib
+}
+
+// readStatusKiB is statusKiB for goroutines other than the test's own.
+func readStatusKiB(pid int, name string) (int, error) {
+	status, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, found := strings.Cut(string(status), name)
+	if !found {
+		return 0, fmt.Errorf("the status of process %d has no field %q", pid, name)
+	}
+	return strconv.Atoi(strings.Fields(rest)[0])
 }
 
 func readProc(b testing.TB, pid int, file string) string {

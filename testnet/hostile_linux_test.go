@@ -304,16 +304,19 @@ type memoryWatch struct {
 	began time.Time
 	looks []map[string]int // KiB by name, the first before the attack
 	own   map[string]int   // KiB of the last look, by name, that came from no file
-	files map[string][]int // KiB of each look, by name, that came from files
-	peak  func() map[string]int
+	peaks map[string]*privatePeak
 	table strings.Builder
 }
 
 func (n testNet) watchMemory() *memoryWatch {
 	n.t.Helper()
-	w := &memoryWatch{n: n, names: n.names(), began: time.Now(), files: map[string][]int{}}
+	w := &memoryWatch{n: n, names: n.names(), began: time.Now(), peaks: map[string]*privatePeak{}}
 	w.look("before")
-	w.peak = n.growth()
+	for _, name := range w.names {
+		p, err := readPID(n.l.pid(name))
+		require.NoError(n.t, err)
+		w.peaks[name] = watchPrivatePeak(n.t, p.pid)
+	}
 	return w
 }
 
@@ -327,7 +330,6 @@ func (w *memoryWatch) look(when string) {
 		p, err := readPID(w.n.l.pid(name))
 		require.NoError(w.n.t, err)
 		now[name], w.own[name] = residentKiB(w.n.t, p.pid), statusKiB(w.n.t, p.pid, "RssAnon:")
-		w.files[name] = append(w.files[name], now[name]-w.own[name])
 		fmt.Fprintf(&w.table, "%7.1f", float64(now[name])/1024)
 	}
 	w.table.WriteByte('\n')
@@ -343,8 +345,9 @@ func (w *memoryWatch) print() {
 // keys and identities for longer must not take more of it.
 func (w *memoryWatch) limited(growth int, lasts time.Duration) {
 	w.n.t.Helper()
-	for name, grown := range w.peak() {
-		grown -= slices.Max(w.files[name]) - w.files[name][0] // the kernel reads and drops those pages when it likes
+	for name, peak := range w.peaks {
+		grown, err := peak.stop()
+		require.NoError(w.n.t, err)
 		assert.LessOrEqual(w.n.t, grown, growth, "KiB by which %s grew", name)
 		w.n.t.Logf("%s grew by %d MiB at its peak", name, grown>>10)
 	}
