@@ -206,7 +206,7 @@ func (s *State) eachExpiring(owner ID, f func(*Entry)) {
 	if held := s.owners[owner]; held != nil {
 		held.tree.top.eachExpiring(f)
 	}
-	s.merged.pins.Scan(func(key string, r Record) bool {
+	pinsOf(&s.merged).Scan(func(key string, r Record) bool {
 		if r.Owner == owner && r.Live() && r.Entry.Expires != 0 && s.GetOwned(owner, key) != r {
 			f(r.Entry)
 		}

@@ -56,16 +56,16 @@ func (s *State) Pin(key string, r Record) []Event {
 
 func (m *merged) setPin(key string, r Record) {
 	if r.Entry == nil {
-		m.pins.Delete(key)
+		pinsOf(m).Delete(key)
 	} else {
-		m.pins.Set(key, r)
+		pinsOf(m).Set(key, r)
 		m.expiry.track(r.Owner, r.Entry)
 	}
 }
 
 // hold asks the guard about a change of the winner of key. It returns the pins from before and after the change.
 func (m *merged) hold(key string, old, winner *leaf) (before, after Record) {
-	before, pinned := m.pins.Get(key)
+	before, pinned := pinsOf(m).Get(key)
 	switch {
 	case m.guard == nil:
 		return before, before
@@ -80,11 +80,11 @@ func (m *merged) hold(key string, old, winner *leaf) (before, after Record) {
 
 // withPins merges the pins under prefix, beginning at the key from, into a scan of the signed entries.
 func (m *merged) withPins(signed iter.Seq[Record], prefix, from string) iter.Seq[Record] {
-	if m.pins.Len() == 0 {
+	if pinsOf(m).Len() == 0 {
 		return signed
 	}
 	return func(yield func(Record) bool) {
-		pins := m.pins.Iter()
+		pins := pinsOf(m).Iter()
 		more := pins.Seek(max(prefix, from))
 		for r := range signed {
 			pinned := false

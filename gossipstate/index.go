@@ -29,16 +29,20 @@ type merged struct {
 
 	contests uint64 // see State.Contests
 
-	guard Guard                     // may be nil
-	pins  btree.Map[string, Record] // see State.Pin
+	guard Guard // may be nil
+	pins  any   // see State.Pin; use pinsOf
 }
+
+// pinsOf returns the pins of m. Their type is not in a field or a method of merged, because every package that can reach a generic
+// type from an exported one compiles all its methods again. An interface with methods would make the keys of all lookups escape.
+func pinsOf(m *merged) *btree.Map[string, Record] { return m.pins.(*btree.Map[string, Record]) }
 
 // minShrink is how many buckets are worth giving back: 8 KiB.
 const minShrink = 1024
 
 func newMerged() merged {
 	random := func() uint64 { return maphash.Bytes(maphash.MakeSeed(), nil) }
-	return merged{seed: [2]uint64{random(), random()}, buckets: make([]*leaf, 1)}
+	return merged{seed: [2]uint64{random(), random()}, buckets: make([]*leaf, 1), pins: new(btree.Map[string, Record])}
 }
 
 // beats is Record.beats for leaves; nil is no entry.

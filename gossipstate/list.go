@@ -16,7 +16,15 @@ const smallCopy = 1024
 
 // ordered is a B-tree of the leaves of all owners, by key and then owner. It costs about 12 bytes per leaf. It is built by the first
 // listing, so a State that is never listed does not pay for it. The zero value is not built.
-type ordered struct{ leaves *btree.BTreeG[*leaf] }
+type ordered struct{ leaves leafTree }
+
+// leafTree hides a btree.BTreeG from the packages that import this one, for the reason given at pinsOf.
+type leafTree interface {
+	Set(*leaf) (*leaf, bool)
+	Load(*leaf) (*leaf, bool)
+	Delete(*leaf) (*leaf, bool)
+	Ascend(first *leaf, visit func(*leaf) bool)
+}
 
 func compareLeaves(a, b *leaf) int {
 	if c := strings.Compare(a.entry.Key, b.entry.Key); c != 0 || a.owner == b.owner {

@@ -91,7 +91,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		}
 	}
 	now := m.expiry.visible(Record{*owner, next.content()})
-	if before == nil && other == nil && now.Live() && m.pins.Len() == 0 { // as most are
+	if before == nil && other == nil && now.Live() && pinsOf(m).Len() == 0 { // as most are
 		return append(events, Event{Kind: EventPut, Key: key, New: now})
 	}
 	mine := m.expiry.visible(Record{*owner, before.content()})
@@ -169,7 +169,7 @@ func appendChange(events []Event, key string, old, next Record) []Event {
 // Get returns the winning entry of a shared key, which may be a tombstone, or the zero Record if no owner has an entry. Use GetOwned for
 // an owned key.
 func (s *State) Get(key string) Record {
-	if pin, pinned := s.merged.pins.Get(key); pinned {
+	if pin, pinned := pinsOf(&s.merged).Get(key); pinned {
 		return pin
 	}
 	return s.merged.winner(key)

@@ -253,7 +253,7 @@ func (s *State) replacedBy(key string, mine Record, version Version) (winner Rec
 		highest = max(highest, guard.StoredClock(key))
 	}
 	changed := mine.Entry != nil && mine.Entry.Version == version
-	if pin, pinned := s.merged.pins.Get(key); pinned && !changed {
+	if pin, pinned := pinsOf(&s.merged).Get(key); pinned && !changed {
 		winner = pin
 	}
 	return winner, highest

@@ -33,7 +33,13 @@ const (
 // with the addresses that the peer has at that moment.
 type dialledNames struct {
 	network.NotifyBundle
-	byPeer *lru.Cache[peer.ID, []multiaddr.Multiaddr]
+	byPeer addrCache
+}
+
+// addrCache hides the generic type of an LRU cache, whose methods every importing package would otherwise compile again.
+type addrCache interface {
+	Add(peer.ID, []multiaddr.Multiaddr) bool
+	Get(peer.ID) ([]multiaddr.Multiaddr, bool)
 }
 
 // watchDials starts to record the names. Pass the result to StopNotify to end that.

@@ -48,7 +48,13 @@ type Inspector struct {
 	peers   peerLimiters  // for messages, and for RPCs that hold only gossip
 	joins   peerLimiters  // for RPCs with subscriptions or grafts
 	dropped uint64
-	forgers *simplelru.LRU[peer.ID, forgeries] // created on first use; see Score
+	forgers forgeryCache // created on first use; see Score
+}
+
+// forgeryCache hides the generic type of an LRU cache, whose methods every importing package would otherwise compile again.
+type forgeryCache interface {
+	Add(peer.ID, forgeries) bool
+	Peek(peer.ID) (forgeries, bool)
 }
 
 var errRateLimited = errors.New("too many messages from new owners")

@@ -123,8 +123,14 @@ type Service struct {
 	stopped    bool
 	responders map[string]Responder
 	calls      map[callKey]*call
-	limiters   *simplelru.LRU[peer.ID, *rate.Limiter]
+	limiters   limiterCache
 	counters   Counters
+}
+
+// limiterCache hides the generic type of an LRU cache, whose methods every importing package would otherwise compile again.
+type limiterCache interface {
+	Add(peer.ID, *rate.Limiter) bool
+	Get(peer.ID) (*rate.Limiter, bool)
 }
 
 // New returns the service of a replica and registers the query protocol on its host. Call Run to tie the responders to a context.
