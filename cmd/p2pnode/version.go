@@ -3,12 +3,13 @@ package main
 import (
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
 
 // release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
-var release = "0.5.0"
+var release = "0.6.0"
 
 // The protocol and the data format of this program.
 const (
@@ -31,17 +32,26 @@ type versionInfo struct {
 	DataFormat int           `json:"data_format"`
 }
 
-// readVersion asks the binary what it was built from.
+// readVersion reports what this program was built from.
 func readVersion() versionInfo {
+	info, _ := debug.ReadBuildInfo()
+	return versionOf(info)
+}
+
+// versionOf returns the version of a program with the given build information, which may be nil.
+func versionOf(info *debug.BuildInfo) versionInfo {
 	v := versionInfo{
 		Version:    release,
 		Go:         runtime.Version(),
 		Protocol:   protocolRange{Speaks: protocolVersion, Min: protocolVersion, Max: protocolVersion},
 		DataFormat: dataFormat,
 	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
+	if info == nil {
 		return v
+	}
+	// Only a downloaded module has a checksum, as after 'go install PACKAGE@VERSION'. In a checkout, Go makes up a version.
+	if info.Main.Sum != "" {
+		v.Version = strings.TrimPrefix(info.Main.Version, "v")
 	}
 	for _, s := range info.Settings {
 		switch s.Key {
