@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // fakeAccess is the access list of a fakeNode.
@@ -60,12 +61,12 @@ func TestTheAccessListIsShownWithFullIDs(t *testing.T) {
 	list, err := s.client.Access(t.Context())
 	require.NoError(t, err)
 	require.False(t, list.Open)
-	require.Equal(t, []string{text(testPeer(1))}, list.Authorities)
-	require.Equal(t, text(testPeer(4)), list.Rules[0].Peer)
+	require.Equal(t, []string{testPeer(1).String()}, list.Authorities)
+	require.Equal(t, testPeer(4).String(), list.Rules[0].Peer)
 	require.Equal(t, Uint64(1<<60), list.Rules[0].Generation)
 	require.Equal(t, "authority", list.Rules[1].Role)
 	require.Empty(t, list.Rules[1].By)
-	require.Equal(t, []string{text(testPeer(2))}, list.Rules[2].Writers)
+	require.Equal(t, []string{testPeer(2).String()}, list.Rules[2].Writers)
 	require.Equal(t, 2025, list.Rules[2].Since.Year())
 }
 
@@ -78,7 +79,7 @@ func TestChangesOfTheAccessListSayWhatIsToBeWritten(t *testing.T) {
 		require.NoError(t, err)
 		return done
 	}
-	stranger, app := text(testPeer(9)), "app/"
+	stranger, app := testPeer(9).String(), "app/"
 	require.Equal(t, AccessChanged{true, stranger}, change(AccessChange{Do: "grant", Peer: stranger}))
 	change(AccessChange{Do: "grant", Peer: "n2", Authority: true})
 	_, err := s.client.ChangeAccess(t.Context(), AccessChange{Do: "grant", Peer: "n2", Write: &app})
@@ -91,7 +92,7 @@ func TestChangesOfTheAccessListSayWhatIsToBeWritten(t *testing.T) {
 	require.Equal(t, []string{"member", "authority"}, []string{string(n.written[0].Value), string(n.written[1].Value)})
 	require.Equal(t, "access/write/app/", n.written[2].Key)
 	require.Equal(t, "keep", string(n.written[3].Value))
-	require.Equal(t, AccessChanged{true, text(testPeer(2))}, change(AccessChange{Do: "forget", Peer: "n2"}))
+	require.Equal(t, AccessChanged{true, testPeer(2).String()}, change(AccessChange{Do: "forget", Peer: "n2"}))
 	require.Equal(t, []peer.ID{testPeer(2)}, n.forgot)
 }
 
@@ -146,5 +147,5 @@ func TestAKeyOfOthersNamesItsWriters(t *testing.T) {
 	answer := (*Error)(nil)
 	require.ErrorAs(t, err, &answer)
 	require.Equal(t, node.CodeNotAllowed, answer.Code)
-	require.Equal(t, `network "lab" lets only `+text(testPeer(2))+` write under "app/"`, answer.Detail)
+	require.Equal(t, `network "lab" lets only `+testPeer(2).String()+` write under "app/"`, answer.Detail)
 }

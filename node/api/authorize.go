@@ -37,7 +37,7 @@ func (s *Server) authorize(mux *http.ServeMux, listener rights) http.Handler {
 			return
 		}
 		if conn, ok := ctx.Value(connKey).(net.Conn); ok && bearer {
-			s.strangers.release(conn)
+			s.strangers.Release(conn)
 		}
 		if have != ownerRights {
 			if _, pattern := mux.Handler(r); pattern != "" { // without a route, mux only reports that

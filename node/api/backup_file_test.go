@@ -1,9 +1,11 @@
-package api
+package api_test
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,19 +13,32 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 )
 
 // sampleBackup returns a backup with every kind of line.
 func sampleBackup(t *testing.T) (string, BackupReport) {
-	var b strings.Builder
-	report := BackupReport{Schema: backupReportSchema, Network: "lab", Topics: []BackupTopic{{Name: "main", Keys: 1}}, Log: &BackupLog{1, 1, 7}}
+	report := BackupReport{Schema: "p2pnode.backup-report/v1", Network: "lab", Topics: []BackupTopic{{Name: "main", Keys: 1}}, Log: &BackupLog{1, 1, 7}}
 	part := fsm.Part{Of: fsm.Summary{Token: 7, Last: 1}, Segment: fsm.Segment{Records: []fsm.Record{{Name: "e", Payload: []byte("pay 5")}}}}
-	w := newBackupWriter(&b, "lab")
-	require.NoError(t, errors.Join(
-		w.line(backupHead{Schema: backupSchema, Network: "lab"}), w.owner(snapshotOf(t, 1, gossipstate.Mutation{Key: "color"})),
-		w.line(backupLogPart{backupLogSchema, part.Encode()}), w.line(report), w.end()))
-	return b.String(), report
+	owner := snapshotOf(t, 1, gossipstate.Mutation{Key: "color"})
+
+	var file strings.Builder
+	sum := sha256.New()
+	add := func(line any) {
+		text, err := json.Marshal(line)
+		require.NoError(t, err)
+		fmt.Fprintf(&file, "%s\n", text)
+		require.NoError(t, json.NewEncoder(sum).Encode(object(t, string(text)))) // with sorted fields
+	}
+	add(jsonObject{"schema": "p2pnode.backup/v1", "network": "lab", "authorities": nil})
+	file.WriteString(lines(exportOf(t, owner))[1])
+	d := owner.Digest()
+	fmt.Fprintf(sum, "main %x %d %d %x\n", d.Owner[:], uint64(d.Generation), uint64(d.Version), d.Root[:])
+	add(jsonObject{"schema": "p2pnode.backup-log/v1", "part": part.Encode()})
+	add(report)
+	add(jsonObject{"schema": "p2pnode.backup-end/v1", "sha256": hex.EncodeToString(sum.Sum(nil))})
+	return file.String(), report
 }
 
 func TestVerifyBackupAcceptsReformattedFile(t *testing.T) {

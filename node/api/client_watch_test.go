@@ -1,8 +1,7 @@
-package api
+package api_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,42 +12,36 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// feed gives a reader one event, and returns its items.
-func feed[T any](t *testing.T, r streamReader[T], name string, data any) []T {
-	encoded, err := json.Marshal(data)
-	require.NoError(t, err)
-	items, err := r.read(rawEvent{Name: name, Data: encoded})
-	require.NoError(t, err)
-	return items
-}
-
-func TestMemberReaderReportsWhatChangedDuringARestart(t *testing.T) {
-	r := &memberReader{known: map[string]MemberState{}}
-	connect := func(members ...MemberState) (all []MemberChange) {
-		r.open(t.Context(), &Client{})
+func TestMemberWatchReportsWhatChangedDuringARestart(t *testing.T) {
+	listing := func(members ...MemberState) (stream string) {
 		for _, m := range members {
-			all = append(all, feed(t, r, EventPut, m)...)
+			stream += sse(t, EventPut, m)
 		}
-		return append(all, feed(t, r, EventSynced, Synced{})...)
+		return stream + sse(t, EventSynced, Synced{})
 	}
 	a, b, c := MemberState{ID: "a", Status: "alive"}, MemberState{ID: "b", Status: "alive"}, MemberState{ID: "c", Status: "dead"}
-	require.Equal(t, []MemberChange{{EventPut, a}, {EventPut, b}, {EventPut, c}, {Kind: EventSynced}}, connect(a, b, c))
-	b.Tags, c.Status = map[string]string{"role": "web"}, "forgotten"
-	require.Equal(t, []MemberChange{{EventPut, b}, {EventDel, c}}, connect(a, b))
-	require.Empty(t, connect(a, b))
+	tagged, forgotten, last := b, c, MemberState{ID: "last", Status: "alive"}
+	tagged.Tags, forgotten.Status = map[string]string{"role": "web"}, "forgotten"
+	client := scriptedStreams(t, listing(a, b, c), listing(a, tagged), listing(a, tagged)+sse(t, EventPut, last))
+	want := []MemberChange{
+		{Kind: EventPut, Member: a}, {Kind: EventPut, Member: b}, {Kind: EventPut, Member: c}, {Kind: EventSynced},
+		{Kind: EventPut, Member: tagged}, {Kind: EventDel, Member: forgotten},
+		{Kind: EventPut, Member: last},
+	}
+	require.Equal(t, want, firstItems(t, len(want), client.FollowMembers(t.Context())))
 }
 
-func TestRingReaderReportsWhatChangedDuringARestart(t *testing.T) {
+func TestRingWatchReportsWhatChangedDuringARestart(t *testing.T) {
 	type parts = []ring.Partition
-	r := &ringReader{}
-	r.open(t.Context(), &Client{})
-	feed(t, r, EventRing, RingChange{Gained: parts{1, 2, 3}})
-	feed(t, r, EventRing, RingChange{Lost: parts{3}})
-	r.open(t.Context(), &Client{})
-	got := feed(t, r, EventRing, RingChange{Gained: parts{2, 3}, Sources: []RingSource{{"x", parts{2}}, {"y", parts{3}}}})
-	require.Equal(t, []RingChange{{Gained: parts{3}, Lost: parts{1}, Sources: []RingSource{{"y", parts{3}}}}}, got)
+	x, y := RingSource{"x", parts{2}}, RingSource{"y", parts{3}}
+	client := scriptedStreams(t,
+		sse(t, EventRing, RingChange{Gained: parts{1, 2, 3}})+sse(t, EventRing, RingChange{Lost: parts{3}}),
+		sse(t, EventRing, RingChange{Gained: parts{2, 3}, Sources: []RingSource{x, y}}))
+	got := firstItems(t, 3, client.WatchRing(t.Context(), "r", 1))
+	require.Equal(t, RingChange{Gained: parts{3}, Lost: parts{1}, Sources: []RingSource{y}}, got[2])
 }
 
 func TestLockWatchReportsALockThatWasFreedDuringAnOutage(t *testing.T) {
@@ -87,7 +80,7 @@ func TestStreamsResumeAfterLastEventID(t *testing.T) {
 	var id string
 	// connect reads n events after id, and returns them as text.
 	connect := func(path string, n int) (got string) {
-		for e, err := range c.streamAfter(ctx, http.MethodGet, path, nil, nil, &id) {
+		for e, err := range rawStream(ctx, c, path, &id) {
 			require.NoError(t, err)
 			got += fmt.Sprintf("%s %s;", e.Name, e.Data)
 			if n--; n == 0 {
@@ -103,10 +96,10 @@ func TestStreamsResumeAfterLastEventID(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, connect(path, 2), sent.ID)
 	}
-	id = unknownPosition
+	id = "unknown" // the ID of an event whose cursor was too long
 	require.Contains(t, connect("/v1/broadcast", 2), ";gap ")
 
-	for path, first := range map[string]string{followMembersPath: "put", "/v1/watch/rings/r": "ring"} {
+	for path, first := range map[string]string{"/v1/watch/members": "put", "/v1/watch/rings/r": "ring"} {
 		id = ""
 		require.Regexp(t, "^"+first, connect(path, 1))
 		require.Regexp(t, "^gap .*;"+first, connect(path, 2))

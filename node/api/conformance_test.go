@@ -1,4 +1,4 @@
-package api
+package api_test
 
 // This file checks the responses in this package's tests against the OpenAPI document, with a validator that is independent of huma.
 
@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"mime"
 	"net/http"
 	"net/http/httptest"
@@ -16,9 +17,11 @@ import (
 	"testing"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/stretchr/testify/assert"
+
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // These limits keep tests with many or large responses fast.
@@ -26,6 +29,17 @@ const (
 	maxCheckedResponses = 25 // for each server and route
 	maxCheckedBytes     = 64 << 10
 )
+
+type jsonObject = map[string]any
+
+// objectAt returns the object that names lead to in the decoded JSON v, or nil.
+func objectAt(v any, names ...string) jsonObject {
+	o, _ := v.(jsonObject)
+	if len(names) == 0 {
+		return o
+	}
+	return objectAt(o[names[0]], names[1:]...)
+}
 
 // contract is the OpenAPI document as a client receives it.
 type contract struct {
@@ -38,13 +52,12 @@ type contract struct {
 }
 
 var apiContract = sync.OnceValue(func() *contract {
-	s := &Server{node: newFakeNode()}
-	c := &contract{routes: http.NewServeMux(), compiler: jsonschema.NewCompiler()}
-	api := humago.New(c.routes, s.humaConfig())
-	s.register(api)
-	serveOpenAPI(c.routes, api)
-	c.routes.Handle("GET /metrics", http.NotFoundHandler())
-	c.types = api.OpenAPI().Components.Schemas
+	s, err := New(newFakeNode(), Config{Listen: "unix:none", Stop: func() {}, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		panic(err)
+	}
+	inside := whitebox.ServerOf(s)
+	c := &contract{routes: inside.Routes, types: inside.Schemas(), compiler: jsonschema.NewCompiler()}
 
 	response := httptest.NewRecorder()
 	c.routes.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/openapi.json", nil))
@@ -149,10 +162,10 @@ func (w *responseCopy) Write(p []byte) (int, error) {
 
 // checkResponses makes the test fail if s sends a response that the document does not allow. Call it before s serves.
 func checkResponses(t *testing.T, s *Server) {
-	c, next := apiContract(), s.handler
+	c, next := apiContract(), handlerOf(s)
 	var mu sync.Mutex
 	checks := map[string][]func(){}
-	s.handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	*whitebox.ServerOf(s).Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sent := &responseCopy{ResponseWriter: w}
 		next.ServeHTTP(sent, r)
 		_, route := c.routes.Handler(r)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/node/api/internal/connlimit"
 	"github.com/p2pnode/p2pnode/node/internal/consul"
 )
 
@@ -78,7 +79,7 @@ func (s *Server) consulRoutes() *consul.Handler {
 
 // consulServer returns the server for the Consul listener.
 func (s *Server) consulServer(requests context.Context, routes http.Handler) *http.Server {
-	admit, conns := s.admitLocalConsulClient, &newest{most: maxConsulConns}
+	admit, conns := s.admitLocalConsulClient, &connlimit.Set{Limit: maxConsulConns}
 	if s.cfg.consulNeedsToken() {
 		admit, conns = s.admitConsulToken, &s.strangers
 	}
@@ -88,7 +89,7 @@ func (s *Server) consulServer(requests context.Context, routes http.Handler) *ht
 		defer s.active.Done()
 		admit(w, r, routes)
 	}))
-	server.ConnState = conns.note
+	server.ConnState = conns.Track
 	server.RegisterOnShutdown(func() { endWaits(errors.New("the node is stopping")) })
 	return server
 }
@@ -114,7 +115,7 @@ func (s *Server) admitConsulToken(w http.ResponseWriter, r *http.Request, routes
 		rejectConsul(w, "the request has no valid token; run 'p2pnode token create NAME --scope read' on this node, and send the result as X-Consul-Token")
 		return
 	}
-	s.strangers.release(ctx.Value(connKey).(net.Conn))
+	s.strangers.Release(ctx.Value(connKey).(net.Conn))
 	routes.ServeHTTP(w, r.WithContext(context.WithValue(ctx, rightsKey, have)))
 }
 

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"fmt"
@@ -51,7 +51,9 @@ func (c consulListener) write(t *testing.T, changes ...string) {
 		}
 		mutations = append(mutations, m)
 	}
-	_, err := c.fullTopic("").Write(t.Context(), mutations...)
+	topic, err := c.node.Topic("")
+	require.NoError(t, err)
+	_, err = topic.Write(t.Context(), mutations...)
 	require.NoError(t, err)
 }
 
@@ -132,12 +134,10 @@ func TestConsulAppliesScopesAndLimitsOfTokens(t *testing.T) {
 	c.expect(t, "read-secret", register+`"db"}`, "403 .*scope", "PUT agent/service/deregister/db", "403 .*scope")
 	c.expect(t, "admin-secret", register+`"db"}`, "200")
 
-	keys, err := c.tokens.create(token{name: "keys", scope: scopeWrite, prefix: "app/"})
-	require.NoError(t, err)
+	keys := c.createToken(t, `"name":"keys","prefix":"app/"`)
 	c.expect(t, keys, "GET kv/app/a", "404", "GET kv/web/a", "403 .*limited", "GET kv/?recurse", "403", register+`"web"}`, "403 .*limited")
 
-	web, err := c.tokens.create(token{name: "web", scope: scopeWrite, only: &TokenLimits{Services: []string{"web"}}})
-	require.NoError(t, err)
+	web := c.createToken(t, `"name":"web","limits":{"services":["web"]}`)
 	c.expect(t, web,
 		register+`"Web", "ID": "web/1"}`, "200",
 		"PUT agent/check/pass/service:web/1", "200",
@@ -155,7 +155,9 @@ func TestConsulAppliesScopesAndLimitsOfTokens(t *testing.T) {
 		"GET agent/checks", "403 .*limited",
 		"GET kv/app/a", "403 .*limited")
 
-	expired, err := c.tokens.create(token{name: "old", scope: scopeWrite, expires: time.Now().Add(-time.Second)})
-	require.NoError(t, err)
+	expired := c.createToken(t, `"name":"old","expires_seconds":1`)
+	require.Eventually(t, func() bool {
+		return callWithToken(t.Context(), handlerOf(c.Server), expired, "GET /livez", "").status == http.StatusUnauthorized
+	}, time.Minute, 50*time.Millisecond)
 	c.expect(t, expired, register+`"web"}`, "403 .*no valid token")
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -8,17 +8,22 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // consulListener is a server of a real node, with a client of its Consul listener.
 type consulListener struct {
 	*Server
+	node   *node.Node
+	cfg    Config
 	stop   func()
 	client *http.Client
 	url    string
@@ -44,10 +49,18 @@ func serveConsul(t *testing.T, listen string) consulListener {
 	go func() { done <- s.Serve(ctx) }()
 	t.Cleanup(func() { require.NoError(t, <-done) })
 
-	e := cfg.consulEndpoint()
-	e.Address = fmt.Sprint("127.0.0.1:", s.consulOn.Addr().(*net.TCPAddr).Port)
+	scheme := "http"
+	if strings.HasPrefix(listen, "https://") {
+		scheme = "https"
+	}
+	port := (*whitebox.ServerOf(s).ConsulListener).Addr().(*net.TCPAddr).Port
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}}
-	return consulListener{s, stop, client, e.URL() + "/v1/health/service/web"}
+	return consulListener{s, n, cfg, stop, client, fmt.Sprintf("%s://127.0.0.1:%d/v1/health/service/web", scheme, port)}
+}
+
+// createToken returns the secret of a new token with the scope write. fields are those of a TokenSpec in JSON.
+func (c consulListener) createToken(t *testing.T, fields string) string {
+	return createOn(t, c.Server, `{"scope":"write",`+fields+`}`)
 }
 
 // get returns the status and the body of a request with one header, or the error's text.
@@ -77,8 +90,7 @@ func TestConsulBeyondLoopbackNeedsToken(t *testing.T) {
 		c := serveConsul(t, listen)
 		require.Regexp(t, "^403 .*token create", c.get("", "Accept", "*/*"))
 		require.Regexp(t, "^403 .*token create", c.get("", "X-Consul-Token", "wrong"))
-		limited, err := c.tokens.create(token{name: "app", scope: scopeWrite, prefix: "app/"})
-		require.NoError(t, err)
+		limited := c.createToken(t, `"name":"app","prefix":"app/"`)
 		require.Regexp(t, "^403 .*limited", c.get("", "X-Consul-Token", limited))
 		require.Equal(t, "200 []\n", c.get("", "X-Consul-Token", "read-secret"))
 		require.Equal(t, "200 []\n", c.get("", "Authorization", "Bearer admin-secret"))
@@ -88,22 +100,22 @@ func TestConsulBeyondLoopbackNeedsToken(t *testing.T) {
 
 func TestConsulBlockingQueryEndsWithError(t *testing.T) {
 	for want, interrupt := range map[string]func(consulListener){
-		"revoked":  func(c consulListener) { c.tokens.setListed(nil) },
+		"revoked": func(c consulListener) {
+			c.cfg.TokenFile = ""
+			require.NoError(t, c.Reload(c.cfg))
+		},
 		"stopping": func(c consulListener) { c.stop() },
 	} {
 		c := serveConsul(t, ":0")
-		catalog, err := c.full.Services().Catalog()
+		catalog, err := c.node.Services().Catalog()
 		require.NoError(t, err)
 		result := make(chan string, 1)
 		go func() {
 			result <- c.get(fmt.Sprint("?index=", catalog.Service("web").Index), "X-Consul-Token", "read-secret")
 		}()
 		require.Eventually(t, func() bool { // until the request is admitted
-			c.tokens.mu.Lock()
-			defer c.tokens.mu.Unlock()
-			c.strangers.mu.Lock()
-			defer c.strangers.mu.Unlock()
-			return len(c.tokens.requests) == 1 && len(c.strangers.conns) == 0
+			withToken, withoutToken := whitebox.ServerOf(c.Server).Clients()
+			return withToken == 1 && withoutToken == 0
 		}, time.Minute, time.Millisecond)
 		interrupt(c)
 		require.Regexp(t, "^503 .*"+want, <-result)

@@ -1,19 +1,19 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // awkward are pieces of text that JSON escapes or replaces.
@@ -63,10 +63,7 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 }
 
 func TestDecodeAgreesWithPackageJSONOnEveryTypeOfTheAPI(t *testing.T) {
-	s := serve(t, newFakeNode()).server
-	api := humago.New(http.NewServeMux(), s.humaConfig())
-	s.register(api)
-	schemas := api.OpenAPI().Components.Schemas
+	schemas := apiContract().types
 	require.Contains(t, schemas.Map(), "Change")
 	for name := range schemas.Map() {
 		typ := schemas.TypeFromRef("#/components/schemas/" + name)
@@ -77,7 +74,7 @@ func TestDecodeAgreesWithPackageJSONOnEveryTypeOfTheAPI(t *testing.T) {
 			text, err := json.Marshal(sent.Interface())
 			require.NoError(t, err, name)
 			require.NoError(t, json.Unmarshal(text, want), name)
-			require.NoError(t, decode(text, got), "%s: %s", name, text)
+			require.NoError(t, whitebox.Decode(text, got), "%s: %s", name, text)
 			clear(text) // the result must not refer to it
 			require.Equal(t, want, got, name)
 		}
@@ -87,7 +84,7 @@ func TestDecodeAgreesWithPackageJSONOnEveryTypeOfTheAPI(t *testing.T) {
 func TestDecodeRefusesATruncatedResponse(t *testing.T) {
 	text := pageOf(t, 2)
 	for n := range len(text) {
-		require.Error(t, decode(text[:n:n], new(Page[Value])), "%s", text[:n])
+		require.Error(t, whitebox.Decode(text[:n:n], new(Page[Value])), "%s", text[:n])
 	}
 }
 
@@ -95,9 +92,8 @@ func TestDecodeRefusesATruncatedResponse(t *testing.T) {
 func pageOf(t testing.TB, n int) []byte {
 	var page Page[Value]
 	for i := range n {
-		page.Items = append(page.Items, valueOf(replica.Value{
-			Key: fmt.Sprint("key/", i), Owner: testPeer(1), Value: []byte(strings.Repeat("v", 100)), Written: time.Unix(1<<30, 0),
-		}))
+		v := replica.Value{Key: fmt.Sprint("key/", i), Owner: testPeer(1), Value: []byte(strings.Repeat("v", 100)), Written: time.Unix(1<<30, 0)}
+		page.Items = append(page.Items, changeOf(replica.Event{New: v}).Value)
 	}
 	text, err := json.Marshal(page)
 	require.NoError(t, err)
@@ -106,7 +102,7 @@ func pageOf(t testing.TB, n int) []byte {
 
 func BenchmarkDecodePage(b *testing.B) {
 	text := pageOf(b, listPage)
-	for name, unmarshal := range map[string]func([]byte, any) error{"decode": decode, "json": json.Unmarshal} {
+	for name, unmarshal := range map[string]func([]byte, any) error{"decode": whitebox.Decode, "json": json.Unmarshal} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(text)))
 			for b.Loop() {

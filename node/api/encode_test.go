@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"math/rand/v2"
@@ -9,6 +9,9 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
+
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // All fields have random values, so a field that is added to a type but not to its encoder fails this test.
@@ -30,7 +33,7 @@ func TestResponsesAreEncodedAsPackageJSONWould(t *testing.T) {
 		for _, v := range []any{page, written, plain} {
 			var want, got strings.Builder
 			require.NoError(t, huma.DefaultJSONFormat.Marshal(&want, v))
-			require.NoError(t, encodeResponse(&got, v))
+			require.NoError(t, whitebox.Encode(&got, v))
 			require.Equal(t, want.String(), got.String())
 		}
 	}

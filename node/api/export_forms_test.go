@@ -1,11 +1,13 @@
-package api
+package api_test
 
 import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -13,7 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
@@ -91,15 +95,17 @@ func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
 }
 
 func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
-	hash := strings.Repeat("0f", 32)
-	want, err := readTokens(write(t, "tokens", "ci:read:"+hash+"\n"))
-	require.NoError(t, err)
+	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("secret")))
 	for _, form := range []string{
-		"\ufeff# tokens\r\n\r\nci:read:" + hash + "\r\n", utf16(t, "ci:read:"+hash), "ci : READ : " + strings.ToUpper(hash) + "  -\n",
+		"ci:read:" + hash + "\n", "\ufeff# tokens\r\n\r\nci:read:" + hash + "\r\n", utf16(t, "ci:read:"+hash),
+		"ci : READ : " + strings.ToUpper(hash) + "  -\n",
 	} {
-		got, err := readTokens(write(t, "tokens", form))
+		cfg := config(t, "tcp://127.0.0.1:0")
+		cfg.TokenFile = write(t, "tokens", form)
+		s, err := New(newFakeNode(), cfg)
 		require.NoError(t, err, "%q", form)
-		require.Equal(t, want, got)
+		refused := callWithToken(t.Context(), handlerOf(s), "secret", "POST /v1/stop", "")
+		require.Contains(t, refused.problem(t).Detail, "token ci has scope read", "%q", form)
 	}
 }
 
@@ -112,6 +118,11 @@ func TestAnInvalidHeaderValueIsNotAConnectionFailure(t *testing.T) {
 		require.NotContains(t, err.Error(), "sec")
 		require.Equal(t, node.ExitUsage, node.ExitCode(err))
 	}
+}
+
+// printed returns the field text of a value.
+func printed(value []byte) *string {
+	return changeOf(replica.Event{New: replica.Value{Key: "k", Value: value}}).Value.Text
 }
 
 func TestOrdinaryTextIsPrintable(t *testing.T) {

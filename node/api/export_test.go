@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
@@ -73,6 +75,15 @@ func exporting(t *testing.T) (*served, string) {
 	return s, out.String()
 }
 
+// exportOf returns the export of a node that has only the given owner.
+func exportOf(t testing.TB, owner *replica.Snapshot) string {
+	n := newFakeNode()
+	n.exports.snapshots = []*replica.Snapshot{owner}
+	s, err := New(n, config(t, "unix:none"))
+	require.NoError(t, err)
+	return inProcess(t, handlerOf(s), "GET", "/v1/export").body
+}
+
 // lines are those of an export, their ends included.
 func lines(export string) []string { return slices.Collect(strings.Lines(export)) }
 
@@ -119,14 +130,14 @@ func TestExportIsReadBackAsItWasSigned(t *testing.T) {
 
 func TestTheLargestOwnerFitsALine(t *testing.T) {
 	owner := largest(t)
-	var out bytes.Buffer
-	require.NoError(t, (&exportWriter{out: &out}).owner("lab", owner))
-	require.Less(t, out.Len(), MaxExportLine*3/4)
+	export := exportOf(t, owner)
+	require.Less(t, len(lines(export)[1]), MaxExportLine*3/4)
 	require.Less(t, len(owner.Updates()), replica.MaxParts)
-	read, err := openLine(bytes.TrimSpace(out.Bytes()), "lab")
+	read, bad, err := readExport(strings.NewReader(export))
 	require.NoError(t, err)
-	require.Equal(t, owner.Digest(), read.Digest())
-	require.Equal(t, owner.Updates(), read.Updates())
+	require.Empty(t, bad)
+	require.Equal(t, owner.Digest(), read[0].Digest())
+	require.Equal(t, owner.Updates(), read[0].Updates())
 }
 
 func TestExportAsksForTopicAndPrefix(t *testing.T) {
@@ -223,14 +234,14 @@ func swapParts(line string) string {
 // Whatever bit of an owner's line is changed, no other state than the one signed comes out of it.
 func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
 	want := snapshotOf(t, 2, gossipstate.Mutation{Key: "a", Value: []byte("1")})
-	var out bytes.Buffer
-	require.NoError(t, (&exportWriter{out: &out}).owner("lab", want))
-	signed := out.String()
+	all := lines(exportOf(t, want))
+	signed := all[1]
 	for i := range 8 * (len(signed) - 1) {
 		line := []byte(signed[:len(signed)-1])
 		line[i/8] ^= 1 << (i % 8)
-		s, err := openLine(line, "lab")
-		if err == nil {
+		owners, _, err := readExport(strings.NewReader(all[0] + string(line) + "\n" + all[2]))
+		require.NoError(t, err)
+		for _, s := range owners {
 			require.Equal(t, want.Digest(), s.Digest(), "bit %d", i)
 			require.Equal(t, want.Updates(), s.Updates(), "bit %d", i)
 			require.NotEqual(t, want.Heard(), s.Heard(), "bit %d: only this field is not signed", i)
@@ -281,7 +292,12 @@ func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
 		require.Equal(t, "main", p.Topic)
 		require.Equal(t, s.node.exports.snapshots[0].Owner().String(), p.Owner)
 		require.Contains(t, p.Detail, tt.want.Detail)
-		require.Equal(t, 3, *report.counter(tt.want.Result))
+		counts := map[replica.ImportResult]int{
+			replica.ImportStale: report.Stale, replica.ImportForgotten: report.Forgotten, replica.ImportOwnerUnknown: report.OwnerUnknown,
+			replica.ImportOwnChanged: report.OwnChanged, replica.ImportRefused: report.Refused,
+			ImportUnknownTopic: report.UnknownTopic, ImportBad: report.Bad,
+		}
+		require.Equal(t, 3, counts[replica.ImportResult(tt.want.Result)], tt.want.Result)
 	}
 	s.node.exports.take = func(*replica.Snapshot) (replica.ImportResult, error) { return "", replica.ErrStopped }
 	_, err := s.client.Import(t.Context(), strings.NewReader(export), false)
@@ -342,7 +358,7 @@ func TestImportNeedsTheMemoryOfOneLine(t *testing.T) {
 			_, err := r.Next()
 			require.Error(t, err)
 		}
-		return float64(cap(r.buf))
+		return float64(reflect.ValueOf(r).Elem().FieldByName("buf").Cap())
 	}
 	require.Equal(t, read(2), read(owners))
 }
@@ -350,12 +366,7 @@ func TestImportNeedsTheMemoryOfOneLine(t *testing.T) {
 // FuzzReadExport replaces a part of a good export: what is read from it is what was signed, or nothing.
 func FuzzReadExport(f *testing.F) {
 	want := snapshotOf(f, 1, someKeys()...)
-	var export bytes.Buffer
-	w := exportWriter{out: &export}
-	require.NoError(f, w.line(exportHead("lab", text(want.Owner()), replica.ExportOptions{}, time.UnixMilli(0))))
-	require.NoError(f, w.owner("lab", want))
-	require.NoError(f, w.end())
-	good := export.Bytes()
+	good := []byte(exportOf(f, want))
 	at := func(text string) uint16 { return uint16(bytes.Index(good, []byte(text))) }
 	f.Add(uint16(0), uint16(0), []byte(""))
 	f.Add(at(`"version"`), at(`"version"`), []byte(`"version":"7",`))

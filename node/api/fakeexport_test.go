@@ -1,10 +1,11 @@
-package api
+package api_test
 
 import (
 	"context"
 	"iter"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // fakeExports is what a fakeNode exports and how it takes an import.

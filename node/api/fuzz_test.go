@@ -1,7 +1,8 @@
-package api
+package api_test
 
 import (
 	"bytes"
+	"encoding/base64"
 	"io"
 	"strings"
 	"testing"
@@ -9,31 +10,34 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
-// A cursor that is taken names the same place when it is given out again.
+// A cursor that is accepted names the same position when it is encoded again.
 func FuzzParseCursor(f *testing.F) {
-	f.Add(cursor{key: "color", owner: "owner"}.String())
+	f.Add(base64.RawURLEncoding.EncodeToString([]byte("\x05ownercolor")))
 	f.Add("_wA")
 	f.Fuzz(func(t *testing.T, text string) {
-		c, err := parseCursor(text)
+		encoded, err := whitebox.ReencodeCursor(text)
 		if err != nil || text == "" {
 			return
 		}
-		again, err := parseCursor(c.String())
+		again, err := whitebox.ReencodeCursor(encoded)
 		require.NoError(t, err)
-		require.Equal(t, c, again)
+		require.Equal(t, encoded, again)
 	})
 }
 
 // A stream has the same events however the network cuts it, and none of them has a client crash.
 func FuzzReadEvents(f *testing.F) {
 	f.Add("id: 7\nevent: " + EventPut + "\ndata: {\"key\":\ndata: \"color\"}\n\n: comment\n\nevent: " + EventGap + "\ndata: {}\n\n")
-	read := func(r io.Reader) (all []rawEvent) {
+	read := func(r io.Reader) (all []apiclient.Event) {
 		for raw, err := range apiclient.ReadEvents(r) {
 			if err == nil {
-				_, _ = stateEvent(raw) // an error is as good
+				_ = whitebox.Decode(raw.Data, new(Change)) // it may fail, but must not panic
+				_ = whitebox.Decode(raw.Data, new(Gap))
 				raw.Data = bytes.Clone(raw.Data)
 				all = append(all, raw)
 			}

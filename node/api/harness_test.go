@@ -1,20 +1,28 @@
-package api
+package api_test
 
 import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(patient{m}) }
@@ -42,7 +50,7 @@ type served struct {
 }
 
 // config is a Config that listens on addr, with a token for each scope: "read-secret" and so on.
-func config(t *testing.T, addr string) Config {
+func config(t testing.TB, addr string) Config {
 	t.Helper()
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	return Config{Listen: addr, TokenFile: tokenFile(t), Stop: func() {}, Logger: log}
@@ -133,7 +141,7 @@ func rawOn(t *testing.T, network, address, method, path, body string, header ...
 }
 
 // object decodes a JSON object as it stands, numbers as text.
-func object(t *testing.T, text string) map[string]any {
+func object(t testing.TB, text string) map[string]any {
 	t.Helper()
 	var m map[string]any
 	decoder := json.NewDecoder(strings.NewReader(text))
@@ -152,3 +160,78 @@ func codeOf(t *testing.T, err error) string {
 
 // jsonNumber is a number as object decodes it.
 func jsonNumber(text string) json.Number { return json.Number(text) }
+
+// The tests assert these names and limits of the server.
+const (
+	eventStream = "text/event-stream"
+	ndjson      = "application/x-ndjson"
+	rawPolicy   = "sandbox; default-src 'none'"
+	tokensPath  = "/v1/tokens"
+	txnPath     = "/v1/txn"
+	debugPath   = "/v1/debug"
+
+	listPage        = 1000
+	pageBytes       = 1 << 20
+	maxEcho         = 64
+	maxPhi          = 1e6
+	maxProbes       = 64
+	maxStrangers    = 256
+	maxScrapes      = 4
+	maxSubmissions  = 256
+	maxForeignLines = 1000
+	maxProofSteps   = 256
+
+	headerTimeout    = 5 * time.Second
+	scrapeTimeout    = 10 * time.Second
+	tokenFileRefresh = 5 * time.Second
+	jobInterval      = 500 * time.Millisecond
+)
+
+// scopes are the scopes of tokens, lowest first.
+var scopes = []string{"read", "write", "admin"}
+
+func handlerOf(s *Server) http.Handler { return *whitebox.ServerOf(s).Handler }
+
+func probeAddrOf(s *Server) net.Addr { return (*whitebox.ServerOf(s).ProbeListener).Addr() }
+
+func addrOf(s *Server) net.Addr { return (*whitebox.ServerOf(s).Listener).Addr() }
+
+// rawStream yields the events of a stream after *lastID, and stores each new ID there.
+func rawStream(ctx context.Context, c *Client, path string, lastID *string) iter.Seq2[apiclient.Event, error] {
+	return whitebox.ConnOf(c).Stream(ctx, http.MethodGet, path, nil, nil, lastID)
+}
+
+// scriptedStreams returns a reconnecting client of a server that answers its nth stream with streams[n], and then ends it.
+func scriptedStreams(t *testing.T, streams ...string) *Client {
+	var connections atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			fmt.Fprint(w, `{"checks":[]}`)
+			return
+		}
+		fmt.Fprint(w, streams[min(int(connections.Add(1)), len(streams))-1])
+	}))
+	t.Cleanup(server.Close)
+	c, err := NewClient("tcp://" + server.Listener.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	return c.WithReconnect(ReconnectOptions{})
+}
+
+// sse returns the text of a server-sent event.
+func sse(t *testing.T, name string, data any) string {
+	encoded, err := json.Marshal(data)
+	require.NoError(t, err)
+	return fmt.Sprintf("event: %s\ndata: %s\n\n", name, encoded)
+}
+
+// firstItems returns the first n items of seq.
+func firstItems[T any](t *testing.T, n int, seq iter.Seq2[T, error]) (items []T) {
+	for item, err := range seq {
+		require.NoError(t, err)
+		if items = append(items, item); len(items) == n {
+			break
+		}
+	}
+	return items
+}

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"net/http"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestLivezAsksTheProcessAlone(t *testing.T) {
@@ -115,6 +116,9 @@ func TestARealNodeWithoutItsBootstrapPeerLivesAndIsNotReady(t *testing.T) {
 	require.Regexp(t, `^0 of 1 bootstrap peers connected for \d+ s$`, h.Checks[5].Detail)
 }
 
-func names(checks []Check) []string {
-	return list(checks, func(c Check) string { return c.Name })
+func names(checks []Check) (all []string) {
+	for _, c := range checks {
+		all = append(all, c.Name)
+	}
+	return all
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -100,20 +101,19 @@ func TestIdempotencyKeyMakesOneJobOfManyRequests(t *testing.T) {
 }
 
 func TestOldIdempotencyKeysAreForgotten(t *testing.T) {
-	var s submissions
-	submitted := 0
-	submit := func() (nonce.JobID, error) { submitted++; return nonce.JobID{byte(submitted)}, nil }
-	for i := range maxSubmissions + 1 {
-		_, err := s.do(fmt.Sprint(i), submission{}, submit)
-		require.NoError(t, err)
+	s := serve(t, newFakeNode())
+	body, err := json.Marshal(genesisJob())
+	require.NoError(t, err)
+	submit := func(key int) any {
+		return object(t, s.raw("POST", "/v1/jobs", string(body), "Idempotency-Key", fmt.Sprint(key)).body)["id"]
 	}
-	require.Len(t, s.jobs, maxSubmissions)
-	_, err := s.do(fmt.Sprint(maxSubmissions), submission{}, submit)
-	require.NoError(t, err)
-	require.Equal(t, maxSubmissions+1, submitted, "the newest is known")
-	_, err = s.do("0", submission{}, submit)
-	require.NoError(t, err)
-	require.Equal(t, maxSubmissions+2, submitted, "the oldest is not")
+	var ids []any
+	for key := range maxSubmissions + 1 {
+		ids = append(ids, submit(key))
+	}
+	require.Equal(t, ids[maxSubmissions], submit(maxSubmissions), "the newest key is remembered")
+	require.Equal(t, ids[1], submit(1), "so is the second oldest")
+	require.NotEqual(t, ids[0], submit(0), "the oldest is forgotten")
 }
 
 func TestJobIsFoundByIDNameOrPrefix(t *testing.T) {

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestKeysOfLayersAreHiddenAndReadOnly(t *testing.T) {

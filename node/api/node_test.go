@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,10 +22,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // inProcess gives the answer of handler without a connection.
-func inProcess(t *testing.T, handler http.Handler, method, path string) answer {
+func inProcess(t testing.TB, handler http.Handler, method, path string) answer {
 	t.Helper()
 	rec := httptest.NewRecorder()
 	handler.ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+path, nil))
@@ -166,9 +168,8 @@ func TestMembersByStatusAndTag(t *testing.T) {
 		tags []string
 		want int
 	}{{[]string{"zone", "zone=us"}, 1}, {[]string{"zone=us", "zone"}, 1}, {[]string{"zone", "absent"}, 0}} {
-		page, err := get[Page[Member]](t.Context(), s.client, "/v1/members", map[string][]string{"tag": c.tags})
-		require.NoError(t, err)
-		require.Len(t, page.Items, c.want, "every repeated tag must match: %v", c.tags)
+		page := object(t, s.raw("GET", "/v1/members?"+url.Values{"tag": c.tags}.Encode(), "").body)
+		require.Len(t, page["items"], c.want, "every repeated tag must match: %v", c.tags)
 	}
 	m, err := s.client.Member(t.Context(), "n2")
 	require.NoError(t, err)

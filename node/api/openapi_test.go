@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
@@ -15,6 +15,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // wrongShape reports whether e is about a type or a missing field, as opposed to a range or an enumeration that random values violate.
@@ -30,7 +32,7 @@ func wrongShape(e *jsonschema.ValidationError) bool {
 
 func TestOpenAPIMatchesTheEncodingOfEveryResponseType(t *testing.T) {
 	c := apiContract()
-	schemas := responseSchemas(c.root)
+	schemas := whitebox.ResponseSchemas(c.root)
 	require.Contains(t, schemas, "#/components/schemas/Written")
 	for ref, schema := range schemas {
 		typ, r := c.types.TypeFromRef(ref), rand.New(rand.NewPCG(1, 2))

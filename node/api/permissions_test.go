@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -20,6 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // tokenConfig is the Config of a server on TCP that can create tokens.
@@ -39,13 +41,19 @@ func callWithToken(ctx context.Context, handler http.Handler, secret, request, b
 	return answer{rec.Code, rec.Header(), rec.Body.String()}
 }
 
+// streamWithToken starts a watch. The channel gets its whole response when it ends.
+func streamWithToken(t *testing.T, s *Server, secret string) <-chan answer {
+	ended := make(chan answer, 1)
+	go func() { ended <- callWithToken(t.Context(), handlerOf(s), secret, "GET /v1/watch/state", "") }()
+	synctest.Wait()
+	return ended
+}
+
 // serverWithPrefixToken returns a server, and a token that may write under app/.
 func serverWithPrefixToken(t *testing.T) (*Server, string) {
 	s, err := New(newFakeNode(), tokenConfig(t))
 	require.NoError(t, err)
-	secret, err := s.tokens.create(token{name: "app", scope: scopeWrite, prefix: "app/"})
-	require.NoError(t, err)
-	return s, secret
+	return s, createOn(t, s, `{"name":"app","scope":"write","prefix":"app/"}`)
 }
 
 func TestEveryRouteEnforcesTokens(t *testing.T) {
@@ -54,21 +62,22 @@ func TestEveryRouteEnforcesTokens(t *testing.T) {
 	parameter := regexp.MustCompile(`\{\w+\}`)
 	ended, cancel := context.WithCancel(t.Context()) // so that a stream which is allowed by mistake ends
 	cancel()
+	permissions := whitebox.Scopes()
 	var walked []string
-	for path, methods := range object(t, callWithToken(t.Context(), s.handler, limited, "GET /openapi.json", "").body)["paths"].(map[string]any) {
+	for path, methods := range object(t, callWithToken(t.Context(), handlerOf(s), limited, "GET /openapi.json", "").body)["paths"].(map[string]any) {
 		for method := range methods.(map[string]any) {
 			route := strings.ToUpper(method) + " " + strings.ReplaceAll(path, "{key}", "{key...}")
 			walked = append(walked, route)
 			need, listed := permissions[route]
 			require.True(t, listed, "add %s to permissions", route)
-			require.True(t, method == "get" || need.scope > scopeRead, "a read token may call %s", route)
+			require.True(t, method == "get" || need != "read", "a read token may call %s", route)
 			code := func(secret string) string {
 				request := strings.ToUpper(method) + " " + parameter.ReplaceAllString(path, "other")
-				return callWithToken(ended, s.handler, secret, request, `{"delete":["other"]}`).code()
+				return callWithToken(ended, handlerOf(s), secret, request, `{"delete":["other"]}`).code()
 			}
 			require.Equal(t, node.CodeNoToken, code(""), route)
 			require.Equal(t, node.CodeNoToken, code(limited+"X"), route)
-			for _, lower := range scopes[:need.scope-1] {
+			for _, lower := range scopes[:slices.Index(scopes, need)] {
 				require.Equal(t, node.CodeTokenScope, code(lower+"-secret"), "%s with scope %s", route, lower)
 			}
 			require.Equal(t, slices.Contains(withoutData, path), code(limited) != node.CodeTokenScope, "%s with a prefix", route)
@@ -78,16 +87,16 @@ func TestEveryRouteEnforcesTokens(t *testing.T) {
 		require.True(t, slices.Contains(walked, route), "permissions lists %s, which does not exist", route)
 	}
 
-	s.routes.HandleFunc("GET /v1/unlisted", func(http.ResponseWriter, *http.Request) {})
+	whitebox.ServerOf(s).Routes.HandleFunc("GET /v1/unlisted", func(http.ResponseWriter, *http.Request) {})
 	for secret, status := range map[string]int{limited: 403, "read-secret": 403, "write-secret": 403, "admin-secret": 200} {
-		require.Equal(t, status, callWithToken(t.Context(), s.handler, secret, "GET /v1/unlisted", "").status)
+		require.Equal(t, status, callWithToken(t.Context(), handlerOf(s), secret, "GET /v1/unlisted", "").status)
 	}
 }
 
 func TestPrefixTokenReachesOnlyItsKeys(t *testing.T) {
 	s, limited := serverWithPrefixToken(t)
 	check := func(allowed bool, request, body string) {
-		a := callWithToken(t.Context(), s.handler, limited, request, body)
+		a := callWithToken(t.Context(), handlerOf(s), limited, request, body)
 		require.Equal(t, allowed, a.status != http.StatusForbidden, "%s %s: %s", request, body, a.body)
 	}
 	for key, allowed := range map[string]bool{"app/k": true, "app%2Fk": true, "app": false, "apple": false, "x/../app/k": false, "/app/k": false} {
@@ -107,9 +116,9 @@ func TestPrefixTokenReachesOnlyItsKeys(t *testing.T) {
 		check(true, "POST /v1/txn", fmt.Sprintf(txn, "app/k"))
 		check(false, "POST /v1/txn?dry_run=true", fmt.Sprintf(txn, "app"))
 	}
-	require.Equal(t, http.StatusOK, callWithToken(t.Context(), s.handler, "write-secret", "PUT /v1/state/other", "private").status)
+	require.Equal(t, http.StatusOK, callWithToken(t.Context(), handlerOf(s), "write-secret", "PUT /v1/state/other", "private").status)
 	for _, request := range []string{"GET /v1/state/app/../other", "GET /v1/state?prefix=app/&prefix=", "GET /v1/state?%70refix=app/"} {
-		require.NotContains(t, callWithToken(t.Context(), s.handler, limited, request, "").body, "private", request)
+		require.NotContains(t, callWithToken(t.Context(), handlerOf(s), limited, request, "").body, "private", request)
 	}
 }
 
@@ -124,8 +133,8 @@ func TestRevokingATokenEndsItsStreams(t *testing.T) {
 	admin := client.WithToken("admin-secret")
 	created, err := admin.CreateToken(ctx, TokenSpec{Name: "app", Scope: "read", Prefix: "app/"})
 	require.NoError(t, err)
-	other, _, end := s.tokens.begin(ctx, "read-secret")
-	defer end()
+	other := read(t, client.WithToken("read-secret").WatchState(ctx, WatchOptions{}))
+	other.one()
 
 	var last error
 	for _, last = range client.WithToken(created.Secret).WatchState(ctx, WatchOptions{Prefix: "app/"}) {
@@ -136,28 +145,26 @@ func TestRevokingATokenEndsItsStreams(t *testing.T) {
 	}
 	require.Equal(t, node.CodeNoToken, codeOf(t, last))
 	require.ErrorContains(t, last, "revoked")
-	require.NoError(t, other.Err(), "a request with another token has ended")
+	set(t, admin, "k", "v")
+	require.Equal(t, "k", other.one().Value.Key, "a stream with another token continues")
 }
 
 func TestTokenFileIsFollowed(t *testing.T) {
 	cfg := tokenConfig(t)
 	synctest.Test(t, func(t *testing.T) {
-		s, err := New(newFakeNode(), cfg)
-		require.NoError(t, err)
-		go s.followTokenFile(t.Context())
+		s, _, _ := runInMemory(t, cfg)
 		statusAfter := func(text string) int {
 			require.NoError(t, os.WriteFile(cfg.TokenFile, []byte(text), 0o600))
 			time.Sleep(tokenFileRefresh)
 			synctest.Wait()
-			return callWithToken(t.Context(), s.handler, "new", "GET /livez", "").status
+			return callWithToken(t.Context(), handlerOf(s), "new", "GET /livez", "").status
 		}
 		require.Equal(t, http.StatusOK, statusAfter(fmt.Sprintf("new:read:%x", sha256.Sum256([]byte("new")))))
-		stream, _, end := s.tokens.begin(t.Context(), "new")
-		defer end()
+		stream := streamWithToken(t, s, "new")
 		require.Equal(t, http.StatusOK, statusAfter("new:re"), "an invalid file changes nothing")
-		require.NoError(t, stream.Err())
+		require.Empty(t, stream, "the stream has ended")
 		require.Equal(t, http.StatusUnauthorized, statusAfter(""))
-		require.ErrorIs(t, context.Cause(stream), errRevoked)
+		require.Contains(t, (<-stream).body, "revoked")
 	})
 }
 
@@ -174,15 +181,21 @@ func TestReloadReplacesTheCertificate(t *testing.T) {
 	cfg.CertFile, cfg.KeyFile, _ = certificate(t, "old.example")
 	s := run(t, cfg)
 	cert, key, roots := certificate(t, "new.example")
+	allows := func(host string) bool {
+		r, w := httptest.NewRequest(http.MethodGet, "https://"+host+"/livez", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer read-secret")
+		handlerOf(s).ServeHTTP(w, r)
+		return w.Code == http.StatusOK
+	}
 	cfg.CertFile = cert
 	require.ErrorContains(t, s.Reload(cfg), "cannot load the certificate")
-	require.True(t, s.allowedHost("old.example"))
+	require.True(t, allows("old.example"))
 	cfg.KeyFile = key
 	require.NoError(t, s.Reload(cfg))
-	conn, err := tls.Dial("tcp", s.listener.Addr().String(), &tls.Config{RootCAs: roots, ServerName: "new.example"})
+	conn, err := tls.Dial("tcp", addrOf(s).String(), &tls.Config{RootCAs: roots, ServerName: "new.example"})
 	require.NoError(t, err)
 	conn.Close()
-	require.True(t, s.allowedHost("new.example"))
+	require.True(t, allows("new.example"))
 }
 
 func TestGroupSocketHasItsScope(t *testing.T) {

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // pipes is a listener in memory: to connect is to send it one end of a net.Pipe.
@@ -49,13 +51,14 @@ func closed(conn net.Conn) bool {
 	return errors.Is(conn.SetWriteDeadline(time.Time{}), io.ErrClosedPipe)
 }
 
-// runInMemory runs a server until the test ends, and returns where its API and its probes are.
-func runInMemory(t *testing.T, cfg Config) (api, probes pipes) {
+// runInMemory runs a server until the test ends, and returns it with the listeners of its API and its probes.
+func runInMemory(t *testing.T, cfg Config) (s *Server, api, probes pipes) {
 	t.Helper()
 	s, err := New(newFakeNode(), cfg)
 	require.NoError(t, err)
 	api, probes = make(pipes), make(pipes)
-	s.listener, s.probesOn = api, probes
+	inside := whitebox.ServerOf(s)
+	*inside.Listener, *inside.ProbeListener = api, probes
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx) }()
@@ -63,12 +66,12 @@ func runInMemory(t *testing.T, cfg Config) (api, probes pipes) {
 		cancel()
 		require.NoError(t, <-served)
 	})
-	return api, probes
+	return s, api, probes
 }
 
 func TestStrangersHoldFewConnectionsAndKeepNobodyOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, open := runInMemory(t, config(t, "unix:none"))
+		_, _, open := runInMemory(t, config(t, "unix:none"))
 		began := time.Now()
 		var strangers []net.Conn
 		for i := range maxProbes {
@@ -97,7 +100,7 @@ func TestStrangersHoldFewConnectionsAndKeepNobodyOut(t *testing.T) {
 
 func TestWhoBringsNoTokenHoldsFewConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		api, _ := runInMemory(t, config(t, "tcp://127.0.0.1:0"))
+		_, api, _ := runInMemory(t, config(t, "tcp://127.0.0.1:0"))
 		known := api.connect()
 		askOn(t, known, "/livez", "Authorization: Bearer read-secret\r\n")
 		answer, err := http.ReadResponse(bufio.NewReader(known), nil)
@@ -129,11 +132,11 @@ func TestFewStrangersAreToldTheMetricsAtATime(t *testing.T) {
 		require.NoError(t, err)
 		told := make(chan int)
 		for range maxScrapes {
-			go func() { told <- inProcess(t, server.probes, "GET", "/metrics").status }()
+			go func() { told <- inProcess(t, *whitebox.ServerOf(server).ProbeHandler, "GET", "/metrics").status }()
 		}
 		synctest.Wait()
-		require.Equal(t, http.StatusServiceUnavailable, inProcess(t, server.probes, "GET", "/metrics").status)
-		go func() { told <- inProcess(t, server.handler, "GET", "/metrics").status }()
+		require.Equal(t, http.StatusServiceUnavailable, inProcess(t, *whitebox.ServerOf(server).ProbeHandler, "GET", "/metrics").status)
+		go func() { told <- inProcess(t, handlerOf(server), "GET", "/metrics").status }()
 		synctest.Wait()
 		close(n.counted)
 		for range maxScrapes + 1 {

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // The proof that PROTOCOL.md shows is one that holds, of the fields that it names, and is what a node would write.

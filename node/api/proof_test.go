@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // signedBy is the state of the topic main of the network lab after an owner, whose key comes from seed, signed one change
@@ -154,11 +155,9 @@ func document(t testing.TB, p Proof) []byte {
 }
 
 func TestChangedProofDoesNotVerify(t *testing.T) {
-	foreign, _ := signedBy(t, 8, someKeys()...)
-	other, err := func() (Proof, error) {
-		p, _ := foreign.Prove(foreign.Get("app/color").Owner, "app/color")
-		return proofOf("lab", "main", p)
-	}()
+	s := serve(t, newFakeNode())
+	s.node.main().signed, _ = signedBy(t, 8, someKeys()...)
+	other, err := s.client.Prove(t.Context(), "app/color", "")
 	require.NoError(t, err)
 	red := "red"
 	for name, c := range map[string]struct {
@@ -213,10 +212,9 @@ func TestChangedProofDoesNotVerify(t *testing.T) {
 }
 
 func TestNullIsTheValueOfDeletedKeysAlone(t *testing.T) {
-	state, owner := signedBy(t, 7, someKeys()...)
+	s := proving(t)
 	for key, value := range map[string][]byte{"empty": nil, "gone": {}} {
-		signed, _ := state.Prove(owner, key)
-		p, err := proofOf("lab", "main", signed)
+		p, err := s.client.Prove(t.Context(), key, "")
 		require.NoError(t, err)
 		p.Value = value
 		_, err = p.Verify()

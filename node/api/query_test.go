@@ -1,14 +1,16 @@
-package api
+package api_test
 
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -47,10 +49,8 @@ func TestQueryRoute(t *testing.T) {
 		if want == node.CodeValueTooLarge {
 			body = make([]byte, query.MaxPayload+1)
 		}
-		req, err := client.request(t.Context(), http.MethodPost, "/v1/queries/"+path, nil, body)
-		require.NoError(t, err)
-		_, err = client.roundTrip(req)
-		require.Equal(t, want, codeOf(t, err), path)
+		answer := rawOn(t, "unix", strings.TrimPrefix(client.Addr(), "unix:"), http.MethodPost, "/v1/queries/"+path, string(body))
+		require.Equal(t, want, answer.problem(t).Code, path)
 	}
 	require.EqualValues(t, 3, n.Queries().Counters().Served[""], "a refused query has no effect")
 }

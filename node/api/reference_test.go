@@ -1,4 +1,4 @@
-package api
+package api_test
 
 // This file generates docs/reference/http.md from the OpenAPI document and the permissions, and checks that it is current.
 
@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 const regenerate = "go test ./node/api -run TestReferencePages -update"
@@ -47,7 +49,7 @@ func TestReferencePages(t *testing.T) {
 		Paths      map[string]map[string]referenceOperation
 		Components struct{ Schemas map[string]referenceSchema }
 	}
-	served := callWithToken(t.Context(), s.handler, secret, "GET /openapi.json", "")
+	served := callWithToken(t.Context(), handlerOf(s), secret, "GET /openapi.json", "")
 	require.NoError(t, json.Unmarshal([]byte(served.body), &doc))
 
 	var page strings.Builder
@@ -70,8 +72,8 @@ func TestReferencePages(t *testing.T) {
 }
 
 func writeOperation(page *strings.Builder, route string, op referenceOperation, body referenceSchema) {
-	need := permissions[strings.ReplaceAll(route, "{key}", "{key...}")]
-	fmt.Fprintf(page, "\n## %s\n\n%s Scope: `%s`.\n", route, strings.TrimSpace(op.Summary+". "+op.Description), need.scope)
+	need := whitebox.Scopes()[strings.ReplaceAll(route, "{key}", "{key...}")]
+	fmt.Fprintf(page, "\n## %s\n\n%s Scope: `%s`.\n", route, strings.TrimSpace(op.Summary+". "+op.Description), need)
 	op.Parameters = slices.DeleteFunc(op.Parameters, func(p referenceParameter) bool {
 		return p.In == "path" && p.Description == "" // the heading shows it
 	})

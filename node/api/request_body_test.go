@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // repeated joins copies of element, in which # stands for a counter, up to about size bytes.
@@ -32,7 +33,7 @@ func TestBadRequestIsCheapOnEveryRoute(t *testing.T) {
 	send := func(request, body string) answer {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		a := callWithToken(t.Context(), s.handler, "admin-secret", request, body)
+		a := callWithToken(t.Context(), handlerOf(s), "admin-secret", request, body)
 		runtime.ReadMemStats(&after)
 		what := fmt.Sprintf("%.60s %.60s", request, body)
 		assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(maxAllocated), what)

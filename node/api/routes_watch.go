@@ -16,6 +16,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/api/internal/eventcache"
 )
 
 func (s *Server) registerWatch(api huma.API) {
@@ -139,8 +140,8 @@ func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error)
 	if !known {
 		return false, nil
 	}
-	key := eventKey{w.topic, e.Seq, name, out.ndjson}
-	encoded, err := w.server.encoded.get(key, len(e.Old.Value)+len(e.New.Value), func() ([]byte, error) {
+	key := eventcache.Key{Topic: w.topic, Seq: e.Seq, Name: name, NDJSON: out.ndjson}
+	encoded, err := w.server.encoded.Get(key, len(e.Old.Value)+len(e.New.Value), func() ([]byte, error) {
 		return out.encode(name, numberID(e.Seq), changeOf(e))
 	})
 	if err != nil {

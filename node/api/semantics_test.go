@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // model is a topic as its events alone tell it, however they came.
@@ -46,6 +48,8 @@ func (m *model) take(t *testing.T, kind string, id uint64, c Change) {
 		delete(m.live, key)
 	}
 }
+
+func changeOf(e replica.Event) Change { return whitebox.ChangeOf(e).(Change) }
 
 // eventName is the kind of a library event as the API calls it.
 var eventName = map[replica.EventKind]string{

@@ -20,6 +20,8 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api/internal/connlimit"
+	"github.com/p2pnode/p2pnode/node/api/internal/eventcache"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
@@ -155,9 +157,9 @@ type Server struct {
 	handler   http.Handler // of Config.Listen
 	probes    http.Handler
 	metrics   *metrics
-	strangers newest // over TCP, who brought no token yet
+	strangers connlimit.Set // TCP connections that have not sent a valid token yet
 	submitted submissions
-	encoded   eventCache
+	encoded   eventcache.Cache
 	netcheck  atomic.Pointer[node.Netcheck] // the last one; nil: there was none
 
 	closing chan struct{}  // closed when the server stops: streams end, waits give up
@@ -192,7 +194,7 @@ func New(n Node, cfg Config) (*Server, error) {
 		cfg:       cfg,
 		listen:    listen,
 		metrics:   newMetrics(n),
-		strangers: newest{most: maxStrangers},
+		strangers: connlimit.Set{Limit: maxStrangers},
 		closing:   make(chan struct{}),
 	}
 	if err := s.readFiles(); err != nil {
@@ -293,7 +295,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	}
 	main := s.server(requests, s.handler)
 	if s.listen.Network != "unix" {
-		main.ConnState = s.strangers.note
+		main.ConnState = s.strangers.Track
 	}
 	servers := []*http.Server{main}
 	served := make(chan error, 3+len(s.sockets))
@@ -308,7 +310,7 @@ func (s *Server) Serve(ctx context.Context) error {
 		probes.ReadTimeout = headerTimeout // none of them needs a body
 		probes.WriteTimeout = scrapeTimeout
 		probes.SetKeepAlivesEnabled(false) // a place is for one answer
-		probes.ConnState = (&newest{most: maxProbes}).note
+		probes.ConnState = (&connlimit.Set{Limit: maxProbes}).Track
 		servers = append(servers, probes)
 		go func() { served <- probes.Serve(s.probesOn) }()
 	}
@@ -328,7 +330,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	close(s.closing)
-	s.strangers.hangUpAll()
+	s.strangers.CloseAll()
 	grace, stop := context.WithTimeout(requests, shutdownGrace)
 	defer stop()
 	for _, server := range servers {
@@ -357,54 +359,6 @@ func (s *Server) server(requests context.Context, handler http.Handler) *http.Se
 		BaseContext:       func(net.Listener) context.Context { return requests },
 		ConnContext:       connContext,
 	}
-}
-
-// newest are open connections, at most so many. One more closes the oldest, and need not wait: else strangers who hold theirs without a
-// word would have a kubelet believe that the node is dead. It is safe for concurrent use.
-type newest struct {
-	most  int
-	mu    sync.Mutex
-	conns []net.Conn // the oldest first
-}
-
-// note is an http.Server's ConnState.
-func (n *newest) note(conn net.Conn, state http.ConnState) {
-	switch state {
-	case http.StateNew:
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if len(n.conns) == n.most {
-			hangUp(n.conns[0])
-			n.conns = slices.Delete(n.conns, 0, 1)
-		}
-		n.conns = append(n.conns, conn)
-	case http.StateClosed:
-		n.release(conn)
-	}
-}
-
-// release counts conn no longer.
-func (n *newest) release(conn net.Conn) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.conns = slices.DeleteFunc(n.conns, func(c net.Conn) bool { return c == conn })
-}
-
-// hangUpAll closes them all.
-func (n *newest) hangUpAll() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, conn := range n.conns {
-		hangUp(conn)
-	}
-}
-
-// hangUp closes conn at once. The Close of TLS waits for the other side to read what is being written.
-func hangUp(conn net.Conn) {
-	if c, ok := conn.(*tls.Conn); ok {
-		conn = c.NetConn()
-	}
-	conn.Close()
 }
 
 func (s *Server) serveOn(server *http.Server, l net.Listener, encrypted bool) error {

@@ -1,13 +1,12 @@
-package api
+package api_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
@@ -257,15 +257,18 @@ func TestUnknownPathsAndMethodsAreProblemsToo(t *testing.T) {
 	require.NotEmpty(t, s.raw("POST", "/v1/status", "").header.Get("Allow"))
 }
 
+type panickingNode struct{ *fakeNode }
+
+func (panickingNode) Status(context.Context) (node.Status, error) { panic("boom") }
+
 func TestPanicIsAnAnswerAndALine(t *testing.T) {
-	n := newFakeNode()
+	n := panickingNode{newFakeNode()}
 	var log strings.Builder
 	cfg := config(t, "unix:none")
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	server, err := New(n, cfg)
 	require.NoError(t, err)
-	handler := server.guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("boom") }), server.refuse)
-	a := inProcess(t, handler, "GET", "/v1/status")
+	a := inProcess(t, handlerOf(server), "GET", "/v1/status")
 	e := a.problem(t)
 	require.Equal(t, node.CodeInternal, e.Code)
 	require.NotContains(t, a.body, "boom")
@@ -345,21 +348,27 @@ func TestClientTellsWhatIsWrongWithTheOtherEnd(t *testing.T) {
 	require.ErrorIs(t, <-done, http.ErrServerClosed)
 }
 
-func TestClipKeepsRunesWhole(t *testing.T) {
-	require.Equal(t, "short", clip("short"))
+func TestEchoedInputIsCutBetweenRunes(t *testing.T) {
+	server := serve(t, newFakeNode())
+	echo := func(input string) string {
+		return server.raw("GET", "/v1/state?cursor="+url.QueryEscape(input), "").problem(t).Errors[0].Value
+	}
+	require.Equal(t, "short!", echo("short!"))
 	for n := range 8 {
-		s := clip(strings.Repeat("a", n) + strings.Repeat("é", 100))
+		s := echo(strings.Repeat("a", n) + strings.Repeat("é", 100))
 		require.LessOrEqual(t, len(s), maxEcho)
-		require.True(t, strings.HasSuffix(s, "…"))
-		require.NotContains(t, fmt.Sprintf("%q", s), `\x`)
+		require.True(t, strings.HasSuffix(s, "é…"), s)
 	}
 }
 
 func TestErrorSaysAllFaults(t *testing.T) {
-	e := problem(node.CodeValidation, "the request is not valid", "")
+	e := &Error{Code: node.CodeValidation, Detail: "the request is not valid"}
 	e.Errors = []Fault{{Location: "a", Message: "one"}, {Location: "b", Message: "two"}}
-	require.Equal(t, "the request is not valid: a: one; b: two", e.Error())
-	require.Equal(t, "Validation", e.Title)
-	require.Equal(t, "Value too large", problem(node.CodeValueTooLarge, "", "").Title)
-	require.True(t, errors.As(error(e), new(*Error)))
+	require.EqualError(t, e, "the request is not valid: a: one; b: two")
+}
+
+func TestErrorTitleIsMadeFromTheCode(t *testing.T) {
+	s := serve(t, newFakeNode())
+	require.Equal(t, "Validation", s.raw("DELETE", "/v1/state", "").problem(t).Title)
+	require.Equal(t, "Method not allowed", s.raw("PUT", "/v1/digest", "").problem(t).Title)
 }

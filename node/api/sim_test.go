@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestSimulationEqualsALocalOne(t *testing.T) {

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"net"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
@@ -15,7 +17,7 @@ func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
 	require.NoError(t, err)
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "api.sock")
-	l, err := openSocket("unix:"+path, path, func(uintptr) error { return syscall.EINVAL }) // as on macOS
+	l, err := whitebox.OpenSocket("unix:"+path, path, func(uintptr) error { return syscall.EINVAL }) // as on macOS
 	require.NoError(t, err)
 	defer l.Close()
 	info, err := os.Stat(path)

@@ -1,6 +1,7 @@
-package api
+package api_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestDeletePrefixIsOneWriteAndSparesReservedKeys(t *testing.T) {
@@ -66,7 +68,7 @@ func TestRawValue(t *testing.T) {
 			a := get("k" + query)
 			require.Equal(t, c.value, a.body)
 			require.Equal(t, c.sent, a.header.Get("Content-Type"))
-			require.Equal(t, etag(Uint64(w.Value.Clock)), a.header.Get("ETag"))
+			require.Equal(t, fmt.Sprintf(`"%d"`, w.Value.Clock), a.header.Get("ETag"))
 			require.Contains(t, a.header.Get("Content-Security-Policy"), "sandbox")
 		}
 	}

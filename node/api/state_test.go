@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -13,9 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestWhatIsSetIsReadBack(t *testing.T) {
@@ -374,4 +376,29 @@ func TestDigestAndWhoAgrees(t *testing.T) {
 	require.Equal(t, 1, byName["twin"].Behind)
 	require.False(t, byName["twin"].Agrees)
 	require.Nil(t, byName["twin"+context.DeadlineExceeded.Error()].Digest)
+}
+
+func TestPagesSkipTheKeysOfLayers(t *testing.T) {
+	n, client, _ := realNode(t)
+	topic, err := n.Topic("")
+	require.NoError(t, err)
+	mutations := []gossipstate.Mutation{{Key: "a"}, {Key: "~/z"}}
+	for i := range 2*listPage + 10 {
+		mutations = append(mutations, gossipstate.Mutation{Key: fmt.Sprint(gossipstate.LayerPrefix, "test/", i)})
+	}
+	_, err = topic.Write(t.Context(), mutations...)
+	require.NoError(t, err)
+	values, err := client.List(t.Context(), ListOptions{})
+	require.NoError(t, err)
+	require.Equal(t, []string{"a", "~/z"}, keysOf(values))
+	values, err = client.List(t.Context(), ListOptions{Prefix: gossipstate.LayerPrefix + "test/"})
+	require.NoError(t, err)
+	require.Len(t, values, 2*listPage+10)
+}
+
+func keysOf(values []Value) (keys []string) {
+	for _, v := range values {
+		keys = append(keys, v.Key)
+	}
+	return keys
 }

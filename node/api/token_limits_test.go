@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -17,12 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
 )
 
 // createOn creates a token through the API, and returns its secret.
 func createOn(t *testing.T, s *Server, spec string) string {
-	a := callWithToken(t.Context(), s.handler, "admin-secret", "POST "+tokensPath, spec)
+	a := callWithToken(t.Context(), handlerOf(s), "admin-secret", "POST "+tokensPath, spec)
 	require.Equal(t, http.StatusOK, a.status, a.body)
 	return object(t, a.body)["token"].(string)
 }
@@ -45,7 +46,7 @@ func TestNamedLimitsCloseAllOtherRoutes(t *testing.T) {
 					request += "?name=mine"
 				}
 				open := slices.Contains(withoutData, path) || regexp.MustCompile(own).MatchString(path)
-				code := callWithToken(ended, s.handler, secret, request, "{}").code()
+				code := callWithToken(ended, handlerOf(s), secret, request, "{}").code()
 				require.Equal(t, open, code != node.CodeTokenScope, "%s with %s", request, kind)
 			}
 		}
@@ -59,7 +60,7 @@ func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"app","scope":"write","limits":{"locks":["mine"]}}`)
 	call := func(format string, args ...any) answer {
-		return callWithToken(ctx, s.handler, secret, fmt.Sprintf(format, args...), "")
+		return callWithToken(ctx, handlerOf(s), secret, fmt.Sprintf(format, args...), "")
 	}
 	foreign, err := owner.OpenSession(ctx, time.Minute)
 	require.NoError(t, err)
@@ -98,7 +99,7 @@ func TestServiceTokenReachesOnlyItsServices(t *testing.T) {
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"app","scope":"write","prefix":"app/","limits":{"services":["web"]}}`)
 	const instances = " /v1/node/services/"
-	require.Equal(t, http.StatusOK, callWithToken(t.Context(), s.handler, "write-secret", "PUT"+instances+"db", `{"port":1}`).status)
+	require.Equal(t, http.StatusOK, callWithToken(t.Context(), handlerOf(s), "write-secret", "PUT"+instances+"db", `{"port":1}`).status)
 	for _, c := range []struct {
 		request, body string
 		status        int
@@ -119,11 +120,11 @@ func TestServiceTokenReachesOnlyItsServices(t *testing.T) {
 		{"GET /v1/services/db", "", 403},
 		{"GET /v1/watch/services?name=db", "", 403},
 	} {
-		a := callWithToken(t.Context(), s.handler, secret, c.request, c.body)
+		a := callWithToken(t.Context(), handlerOf(s), secret, c.request, c.body)
 		require.Equal(t, c.status, a.status, "%s: %s", c.request, a.body)
 	}
 	total := func(secret string) any {
-		return object(t, callWithToken(t.Context(), s.handler, secret, "GET /v1/services", "").body)["total"]
+		return object(t, callWithToken(t.Context(), handlerOf(s), secret, "GET /v1/services", "").body)["total"]
 	}
 	require.Eventually(t, func() bool { return total("read-secret") == jsonNumber("2") }, time.Minute, 10*time.Millisecond)
 	require.Equal(t, jsonNumber("1"), total(secret))
@@ -141,17 +142,16 @@ func TestTokenExpires(t *testing.T) {
 
 		time.Sleep(59 * time.Minute)
 		began := time.Now()
-		request, _, end := s.tokens.begin(t.Context(), secret)
-		defer end()
-		<-request.Done()
+		require.Contains(t, (<-streamWithToken(t, s, secret)).body, "expired")
 		require.Equal(t, time.Minute, time.Since(began))
-		refused := callWithToken(t.Context(), s.handler, secret, "GET /livez", "").problem(t)
+		refused := callWithToken(t.Context(), handlerOf(s), secret, "GET /livez", "").problem(t)
 		require.Equal(t, node.CodeNoToken, refused.Code)
 		require.Contains(t, refused.Detail, "token temp has expired")
 
 		renewed := createOn(t, s, spec)
-		require.Equal(t, http.StatusOK, callWithToken(t.Context(), s.handler, renewed, "GET /livez", "").status)
-		require.Len(t, s.tokens.created, 1)
+		require.Equal(t, http.StatusOK, callWithToken(t.Context(), handlerOf(s), renewed, "GET /livez", "").status)
+		listed := callWithToken(t.Context(), handlerOf(s), "admin-secret", "GET "+tokensPath, "")
+		require.Equal(t, 1, strings.Count(listed.body, `"temp"`))
 	})
 }
 
@@ -193,7 +193,7 @@ func TestTokenCreatesNoneThatOutlivesIt(t *testing.T) {
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"temp","scope":"admin","expires_seconds":86400}`)
 	create := func(expiry string) answer {
-		return callWithToken(t.Context(), s.handler, secret, "POST "+tokensPath, `{"name":"app","scope":"read"`+expiry+`}`)
+		return callWithToken(t.Context(), handlerOf(s), secret, "POST "+tokensPath, `{"name":"app","scope":"read"`+expiry+`}`)
 	}
 	require.Equal(t, node.CodeTokenScope, create("").code())
 	require.Equal(t, node.CodeTokenScope, create(`,"expires_seconds":90000`).code())
@@ -207,7 +207,7 @@ func TestDiagnosticsShowSettingsOnlyToAnAdmin(t *testing.T) {
 	require.NoError(t, err)
 	for scope, settings := range map[string]int{"read": 0, "write": 0, "admin": 1} {
 		secret := createOn(t, s, fmt.Sprintf(`{"name":"as-%s","scope":%[1]q}`, scope))
-		a := callWithToken(t.Context(), s.handler, secret, "GET "+debugPath, "")
+		a := callWithToken(t.Context(), handlerOf(s), secret, "GET "+debugPath, "")
 		require.Len(t, object(t, a.body)["settings"], settings, scope)
 	}
 }

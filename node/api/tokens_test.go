@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -24,16 +25,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/connlimit"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
-func write(t *testing.T, name, text string) string {
+func write(t testing.TB, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-func tokenFile(t *testing.T) string {
+func tokenFile(t testing.TB) string {
 	t.Helper()
 	text := "# who may what\n\n"
 	for _, scope := range scopes {
@@ -90,41 +94,41 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 	s := run(t, config(t, "tcp://127.0.0.1:0"))
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
-	for request, need := range map[string]scope{
-		"GET /v1/status":                    scopeRead,
-		"GET /metrics":                      scopeRead,
-		"GET /livez":                        scopeRead,
-		"GET /openapi.json":                 scopeRead,
-		"GET /v1/export":                    scopeRead,
-		"PUT /v1/state/k":                   scopeWrite,
-		"DELETE /v1/state/k":                scopeWrite,
-		"DELETE /v1/state?prefix=k":         scopeWrite,
-		"POST /v1/jobs":                     scopeWrite,
-		"POST /v1/jobs/x/pause":             scopeAdmin,
-		"GET /v1/mining":                    scopeRead,
-		"PUT /v1/mining":                    scopeWrite,
-		"GET /v1/workers":                   scopeRead,
-		"POST /v1/reload":                   scopeAdmin,
-		"PATCH /v1/node/log-levels":         scopeAdmin,
-		"GET /v1/node/log-levels":           scopeRead,
-		"POST /v1/stop":                     scopeAdmin,
-		"POST /v1/st%6Fp":                   scopeAdmin,
-		"PUT /v1/locks/job":                 scopeWrite,
-		"POST /v1/locks/job/break":          scopeAdmin,
-		"GET /v1/consensus":                 scopeRead,
-		"PUT /v1/consensus/voters/n4":       scopeAdmin,
-		"POST /v1/consensus/recover":        scopeAdmin,
-		"POST /v1/access":                   scopeAdmin,
-		"POST /v1/restore":                  scopeAdmin,
-		"POST /v1/import":                   scopeAdmin,
-		"POST /v1/peers":                    scopeAdmin,
-		"DELETE /v1/peers/12D3KooWnobody":   scopeAdmin,
-		"POST /v1/access/../../v1/././stop": scopeAdmin, // and then not found
+	for request, need := range map[string]string{
+		"GET /v1/status":                    "read",
+		"GET /metrics":                      "read",
+		"GET /livez":                        "read",
+		"GET /openapi.json":                 "read",
+		"GET /v1/export":                    "read",
+		"PUT /v1/state/k":                   "write",
+		"DELETE /v1/state/k":                "write",
+		"DELETE /v1/state?prefix=k":         "write",
+		"POST /v1/jobs":                     "write",
+		"POST /v1/jobs/x/pause":             "admin",
+		"GET /v1/mining":                    "read",
+		"PUT /v1/mining":                    "write",
+		"GET /v1/workers":                   "read",
+		"POST /v1/reload":                   "admin",
+		"PATCH /v1/node/log-levels":         "admin",
+		"GET /v1/node/log-levels":           "read",
+		"POST /v1/stop":                     "admin",
+		"POST /v1/st%6Fp":                   "admin",
+		"PUT /v1/locks/job":                 "write",
+		"POST /v1/locks/job/break":          "admin",
+		"GET /v1/consensus":                 "read",
+		"PUT /v1/consensus/voters/n4":       "admin",
+		"POST /v1/consensus/recover":        "admin",
+		"POST /v1/access":                   "admin",
+		"POST /v1/restore":                  "admin",
+		"POST /v1/import":                   "admin",
+		"POST /v1/peers":                    "admin",
+		"DELETE /v1/peers/12D3KooWnobody":   "admin",
+		"POST /v1/access/../../v1/././stop": "admin", // and then not found
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		for i, name := range scopes {
 			status, code := ask(t, client, method, s.Addr()+path, "Bearer "+name+"-secret")
-			if scope(i+1) < need {
+			if i < slices.Index(scopes, need) {
 				require.Equal(t, http.StatusForbidden, status, "%s with scope %s", request, name)
 				require.Equal(t, node.CodeTokenScope, code)
 			} else {
@@ -193,14 +197,14 @@ func TestOtherMachinesAreServedOverTLS(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	client = client.WithToken("write-secret")
-	client.conn.HTTP.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: known, ServerName: "node.example"}
+	whitebox.ConnOf(client).HTTP.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: known, ServerName: "node.example"}
 	_, err = client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
-	client.conn.Base = "https://node.example:" + port
+	whitebox.ConnOf(client).Base = "https://node.example:" + port
 	v, err := client.Get(t.Context(), "k", "")
 	require.NoError(t, err, "the certificate's name is the node's")
 	require.Equal(t, "v", string(v.Value))
-	client.conn.Base = "https://other.example:" + port
+	whitebox.ConnOf(client).Base = "https://other.example:" + port
 	_, err = client.Get(t.Context(), "k", "")
 	require.Equal(t, node.CodeUnknownHost, codeOf(t, err))
 
@@ -214,7 +218,7 @@ func TestNobodyWithoutATokenHoldsAConnection(t *testing.T) {
 	cfg := config(t, "tcp://127.0.0.1:0")
 	cfg.Probes = "127.0.0.1:0"
 	s := run(t, cfg)
-	for at, status := range map[net.Addr]string{s.listener.Addr(): "401", s.probesOn.Addr(): "200"} {
+	for at, status := range map[net.Addr]string{addrOf(s): "401", probeAddrOf(s): "200"} {
 		for _, head := range []string{"", "Content-Length: 10\r\n"} {
 			conn, err := net.Dial("tcp", at.String())
 			require.NoError(t, err)
@@ -236,13 +240,16 @@ func TestATokenLeavesTheMachineOnlyInTLS(t *testing.T) {
 	} {
 		client, err := NewClient(addr)
 		require.NoError(t, err)
-		_, err = client.request(t.Context(), http.MethodGet, "/livez", nil, nil)
+		_, err = whitebox.ConnOf(client).Request(t.Context(), http.MethodGet, "/livez", nil, nil)
 		require.NoError(t, err, "there is no token")
-		_, err = client.WithToken("secret").request(t.Context(), http.MethodGet, "/livez", nil, nil)
+		client = client.WithToken("secret")
+		_, err = whitebox.ConnOf(client).Request(t.Context(), http.MethodGet, "/livez", nil, nil)
 		if safe {
 			require.NoError(t, err, addr)
 			continue
 		}
+		require.Error(t, err, addr) // so the next call sends nothing
+		_, err = client.Livez(t.Context())
 		var refused *ListenError
 		require.ErrorAs(t, err, &refused, addr)
 		require.Contains(t, refused.Hint, "https://")
@@ -255,7 +262,7 @@ func TestProbesNeedNoTokenAndGetNothingElse(t *testing.T) {
 	s := run(t, cfg)
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
-	at := "http://" + s.probesOn.Addr().String()
+	at := "http://" + probeAddrOf(s).String()
 	for path, want := range map[string]int{
 		"/metrics": http.StatusOK, "/livez": http.StatusOK, "/v1/status": http.StatusNotFound, "/v1/state/k": http.StatusNotFound,
 		"/metrics/../v1/status": http.StatusNotFound, "/": http.StatusNotFound,
@@ -266,13 +273,13 @@ func TestProbesNeedNoTokenAndGetNothingElse(t *testing.T) {
 	status, _ := ask(t, client, http.MethodPost, at+"/v1/stop", "Bearer admin-secret")
 	require.Equal(t, http.StatusNotFound, status)
 
-	cfg.Probes = s.probesOn.Addr().String()
+	cfg.Probes = probeAddrOf(s).String()
 	second, err := New(newFakeNode(), cfg)
 	require.NoError(t, err)
 	require.EqualError(t, second.Listen(), "metrics.listen "+cfg.Probes+": address already in use")
 }
 
-func TestAnEndWaitsForNobody(t *testing.T) {
+func TestClosingATLSConnectionDoesNotBlock(t *testing.T) {
 	certFile, keyFile, _ := certificate(t, "node.example")
 	cert, err := tls.LoadX509KeyPair(certFile, keyFile)
 	require.NoError(t, err)
@@ -282,7 +289,9 @@ func TestAnEndWaitsForNobody(t *testing.T) {
 		go tls.Client(theirs, &tls.Config{InsecureSkipVerify: true}).Handshake()
 		require.NoError(t, conn.Handshake())
 		began := time.Now()
-		hangUp(conn) // the other side reads no more
+		open := connlimit.Set{Limit: 1}
+		open.Track(conn, http.StateNew)
+		open.CloseAll() // the peer has stopped reading
 		require.Zero(t, time.Since(began))
 	})
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 func TestTxnWritesAllOrNothing(t *testing.T) {
@@ -73,7 +75,8 @@ func TestSnapshotIsWholeWhenABatchArrivesBetweenPages(t *testing.T) {
 	}
 	write("old")
 	reader := *client
-	reader.conn.HTTP = &http.Client{Transport: beforeLaterPages{client.conn.HTTP.Transport, func() { write("new") }}}
+	conn := whitebox.ConnOf(&reader)
+	conn.HTTP = &http.Client{Transport: beforeLaterPages{conn.HTTP.Transport, func() { write("new") }}}
 	values, err := reader.Snapshot(t.Context(), "")
 	require.NoError(t, err)
 	require.Len(t, values, listPage+1)

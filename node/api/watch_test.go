@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -21,6 +21,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 	"github.com/p2pnode/p2pnode/nonce"
 )
@@ -197,7 +199,7 @@ func (s *served) lines(path string, header ...string) *wireLines {
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	resp, err := s.client.conn.HTTP.Do(req)
+	resp, err := whitebox.ConnOf(s.client).HTTP.Do(req)
 	require.NoError(s.t, err)
 	require.Equal(s.t, http.StatusOK, resp.StatusCode)
 	s.t.Cleanup(func() { resp.Body.Close() })
@@ -350,14 +352,14 @@ func (r *recorder) Flush() {
 }
 
 // inMemory runs a GET of path against a server without a listener until ctx ends.
-func inMemory(t *testing.T, ctx context.Context, n *fakeNode, path string) (*recorder, <-chan struct{}) {
+func inMemory(t *testing.T, ctx context.Context, n Node, path string) (*recorder, <-chan struct{}) {
 	t.Helper()
 	server, err := New(n, config(t, "unix:none"))
 	require.NoError(t, err)
 	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil)
 	rec := &recorder{ResponseRecorder: httptest.NewRecorder()}
 	done := make(chan struct{})
-	go func() { defer close(done); server.handler.ServeHTTP(rec, req) }()
+	go func() { defer close(done); handlerOf(server).ServeHTTP(rec, req) }()
 	return rec, done
 }
 
@@ -437,24 +439,39 @@ func TestAJobIsWatchedThatWasSubmittedElsewhereAMomentAgo(t *testing.T) {
 	})
 }
 
-func TestAtMostPassesAnErrorAfterTheNewestItem(t *testing.T) {
-	failure := errors.New("failure")
-	seq := func(context.Context) iter.Seq2[int, error] {
-		return func(yield func(int, error) bool) {
-			_ = yield(1, nil) && yield(2, nil) && yield(3, nil) && yield(0, failure)
+// failingJobs reports three steps of a job at once, and then fails.
+type failingJobs struct{ *fakeJobs }
+
+func (j failingJobs) Watch(ctx context.Context, id nonce.JobID) iter.Seq2[nonce.Progress, error] {
+	return func(yield func(nonce.Progress, error) bool) {
+		p, _ := j.Job(ctx, id)
+		for p.Done = 1; p.Done <= 3; p.Done++ {
+			if !yield(p, nil) {
+				return
+			}
 		}
+		yield(nonce.Progress{}, errors.New("failure"))
 	}
-	var got []int
-	var last error
-	for v, err := range atMost(t.Context(), time.Hour, seq) {
-		if err != nil {
-			last = err
-			break
+}
+
+type nodeWithFailingJobs struct{ *fakeNode }
+
+func (n nodeWithFailingJobs) Work(string) (Jobs, error) { return failingJobs{n.jobs["main"]}, nil }
+
+func TestJobWatchSendsTheNewestProgressBeforeAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := nodeWithFailingJobs{newFakeNode()}
+		id, err := n.jobs["main"].Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
+		require.NoError(t, err)
+		rec, done := inMemory(t, t.Context(), n, "/v1/jobs/"+id.String()+"/events")
+		<-done
+		var got []string
+		for e, err := range apiclient.ReadEvents(strings.NewReader(rec.text())) {
+			require.NoError(t, err)
+			got = append(got, fmt.Sprint(e.Name, " ", object(t, string(e.Data))["done"]))
 		}
-		got = append(got, v)
-	}
-	require.Equal(t, []int{1, 3}, got)
-	require.ErrorIs(t, last, failure)
+		require.Equal(t, []string{"job 1", "job 3", "error <nil>"}, got)
+	})
 }
 
 func TestReadEventsFollowsTheStandard(t *testing.T) {

@@ -1,30 +1,43 @@
-package api
+package api_test
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
+func ownerText(id nonce.ID) string { return replica.PeerOf(gossipstate.ID(id)).String() }
+
 func TestWaitingJobNamesTheSubmitterToTrust(t *testing.T) {
-	p := nonce.Progress{State: nonce.Running, Submitter: nonce.ID{1}}
-	require.Nil(t, jobOf(p, "main").Waiting)
+	s := serve(t, newFakeNode())
+	jobs := s.node.jobs["main"]
+	id, err := jobs.Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
+	require.NoError(t, err)
+	waitingFor := func(cause nonce.Cause) Job {
+		jobs.change(id, func(p *nonce.Progress) { p.Waiting = nonce.Waiting{Cause: cause, Workers: []nonce.ID{{2}}} })
+		j, err := s.client.Job(t.Context(), id.String())
+		require.NoError(t, err)
+		return j
+	}
+	require.Nil(t, waitingFor("").Waiting)
 	for _, cause := range []nonce.Cause{nonce.Untrusted, nonce.Absent} {
-		p.Waiting = nonce.Waiting{Cause: cause, Workers: []nonce.ID{{2}}}
-		j := jobOf(p, "main")
+		j := waitingFor(cause)
 		require.Equal(t, []string{ownerText(nonce.ID{2})}, j.Waiting.Workers)
 		require.Contains(t, j.Waiting.Detail, "work.submitters")
 		require.Contains(t, j.Waiting.Hint, "add "+j.Submitter+" to work.submitters")
 	}
-	p.Waiting.Cause = "from-a-later-version"
-	require.Equal(t, "1 worker declined the job: from-a-later-version", waitingOf(p).Detail)
+	require.Equal(t, "1 worker declined the job: from-a-later-version", waitingFor("from-a-later-version").Waiting.Detail)
 }
 
 func TestWorkersAreSummedOverJobs(t *testing.T) {
 	busy, cheater, gone, idle := nonce.ID{1}, nonce.ID{2}, nonce.ID{3}, nonce.ID{4}
-	got := sumByWorker([]nonce.Contribution{
+	got := whitebox.SumByWorker([]nonce.Contribution{
 		{Worker: busy, Accepted: 2, Shares: 30, Excluded: nonce.Paused},
 		{Worker: cheater, Rejected: 6, Excluded: nonce.Disregarded},
 		{Worker: gone, Unconfirmed: 1, Leased: 1, Rate: 5},

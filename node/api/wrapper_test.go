@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	. "github.com/p2pnode/p2pnode/node/api"
 )
 
 // wrapper overrides two methods of a Node, as an embedding program might.

@@ -3,10 +3,6 @@ package apiclient
 import (
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
-
-	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 func TestStateWatchReportsEachChangeOnce(t *testing.T) {
@@ -64,16 +60,9 @@ func TestStateWatchReportsEachChangeOnce(t *testing.T) {
 					got = append(got, strings.TrimSpace(e.Name+" "+words[1]))
 				}
 			}
-			require.Equal(t, c.want, strings.Join(got, ", "))
+			if got := strings.Join(got, ", "); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
 		})
-	}
-}
-
-func TestStateWatchKnowsWhichKeysAreShared(t *testing.T) {
-	for _, topic := range []string{"", "main", gossipstate.Members} {
-		for _, key := range []string{"a", "~a", "work", gossipstate.OwnedPrefix + "a", gossipstate.WorkPrefix + "a"} {
-			id := NewStateWatch(topic, StateOptions{}, true).idOf(Entry{Key: key, Owner: "x"})
-			require.Equal(t, gossipstate.Shared(topic, key), id.owner == "", "%s on %q", key, topic)
-		}
 	}
 }

@@ -1,6 +1,7 @@
-package client_test
+package api_test
 
-// These tests use a node in this process. Those with restarts and partitions are in package testnet.
+// This file tests package client with a node in this process. Its own tests may import no other module, because 'go mod tidy' would
+// add that module for its users. The tests with restarts and partitions are in package testnet.
 
 import (
 	"context"
@@ -12,21 +13,23 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/client"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
-func connect(t *testing.T) (c *client.Client, addr string) {
-	addr, stop := startNode(context.Background())
-	t.Cleanup(stop)
+func lightClient(t *testing.T) (c *client.Client, addr string) {
+	_, full, _ := realNode(t)
+	addr = full.Addr()
 	c, err := client.NewClient(client.Config{API: addr})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c, addr
 }
 
-func TestKeys(t *testing.T) {
-	c, _ := connect(t)
+func TestLightClientKeys(t *testing.T) {
+	c, _ := lightClient(t)
 	ctx, absent := t.Context(), client.WriteOptions{IfVersion: new(uint64), TTL: time.Hour, Wait: "all"}
 	for _, key := range []string{"a/b", "a//../%s?é"} {
 		written, err := c.Set(ctx, key, []byte{0, 0xff}, absent)
@@ -48,14 +51,14 @@ func TestKeys(t *testing.T) {
 	require.Error(t, c.Delete(ctx, "", client.WriteOptions{}))
 }
 
-func TestBatchAndList(t *testing.T) {
-	c, _ := connect(t)
+func TestLightClientBatchAndList(t *testing.T) {
+	c, _ := lightClient(t)
 	apply := func(b client.Batch) error { return c.Apply(t.Context(), b, client.WriteOptions{}) }
 	values := map[string][]byte{"other": nil}
 	for i := range 1500 {
 		values[fmt.Sprintf("k/%04d", i)] = []byte{byte(i)}
 	}
-	require.NoError(t, apply(client.Batch{Set: values}))
+	require.NoError(t, c.Apply(t.Context(), client.Batch{Set: values}, client.WriteOptions{TTL: time.Hour}))
 	require.NoError(t, apply(client.Batch{If: map[string]uint64{"absent": 0}, Delete: []string{"k/1499"}}))
 	err := apply(client.Batch{If: map[string]uint64{"other": 0}, Delete: []string{"k/0000"}})
 	require.Equal(t, node.CodeVersionConflict, client.Code(err))
@@ -74,8 +77,8 @@ func TestBatchAndList(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestTokenFileAndTopicApply(t *testing.T) {
-	_, addr := connect(t)
+func TestLightClientTokenFileAndTopicApply(t *testing.T) {
+	_, addr := lightClient(t)
 	file := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(file, []byte("\ufeffp2papi_unknown\r\n"), 0o600))
 	for path, code := range map[string]string{file: node.CodeNoToken, "": node.CodeUnknownTopic} {
@@ -89,8 +92,8 @@ func TestTokenFileAndTopicApply(t *testing.T) {
 	}
 }
 
-func TestServices(t *testing.T) {
-	c, _ := connect(t)
+func TestLightClientServices(t *testing.T) {
+	c, _ := lightClient(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	require.NoError(t, c.Register(ctx, "web-1", client.Registration{Name: "web", Port: 80, CheckTTL: time.Hour}))
@@ -113,4 +116,29 @@ func TestServices(t *testing.T) {
 	require.NoError(t, c.Deregister(ctx, "web-1"))
 	require.Equal(t, node.CodeNotFound, client.Code(c.Deregister(ctx, "web-1")))
 	require.Equal(t, node.CodeBadUsage, client.Code(c.Deregister(ctx, "..")))
+}
+
+func TestLightClientWatchBeginsWithTheKeys(t *testing.T) {
+	c, _ := lightClient(t)
+	_, err := c.Set(t.Context(), "app/color", []byte("teal"), client.WriteOptions{})
+	require.NoError(t, err)
+	changes := firstItems(t, 2, c.Watch(t.Context(), "app/"))
+	require.Equal(t, "put app/color teal", fmt.Sprintf("%s %s %s", changes[0].Kind, changes[0].Key, changes[0].Value))
+	require.Equal(t, client.Synced, changes[1].Kind)
+}
+
+// A key of another owner replaces a shared key, but not an owned one.
+func TestStateWatchKnowsWhichKeysAreShared(t *testing.T) {
+	for _, topic := range []string{"", "main", gossipstate.Members} {
+		for _, key := range []string{"a", "~a", "work", gossipstate.OwnedPrefix + "a", gossipstate.WorkPrefix + "a"} {
+			w := apiclient.NewStateWatch(topic, apiclient.StateOptions{}, true)
+			w.Open(t.Context(), &apiclient.Conn{})
+			w.Take(apiclient.Event{Name: "put"}, apiclient.Entry{Key: key, Owner: "x"})
+			w.Take(apiclient.Event{Name: "synced", ID: 1}, apiclient.Entry{})
+			w.Take(apiclient.Event{Name: "gap"}, apiclient.Entry{})
+			w.Take(apiclient.Event{Name: "put"}, apiclient.Entry{Key: key, Owner: "y"})
+			deleted, _ := w.Take(apiclient.Event{Name: "synced", ID: 2}, apiclient.Entry{})
+			require.Equal(t, gossipstate.Shared(topic, key), len(deleted) == 0, "%s on %q", key, topic)
+		}
+	}
 }

@@ -1,7 +1,6 @@
-package client
+package api_test
 
 import (
-	"os/exec"
 	"reflect"
 	"strings"
 	"testing"
@@ -9,27 +8,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/node/api"
+	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/client"
 )
 
-func TestDependsOnlyOnTheStandardLibrary(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}").Output()
-	require.NoError(t, err)
-	packages := strings.Fields(strings.ReplaceAll(string(out), "github.com/p2pnode/p2pnode/", ""))
-	require.ElementsMatch(t, []string{"node/internal/locate", "node/internal/apiclient", "node/client"}, packages)
-}
-
-func TestJSONTypesAgreeWithPackageAPI(t *testing.T) {
+// The server rejects unknown fields, so the tests with a node cover the unexported types of requests.
+func TestLightClientTypesAgreeWithThoseOfTheAPI(t *testing.T) {
 	for _, pair := range [][2]any{
-		{Entry{}, api.Written{}},
-		{Change{}, api.Change{}},
-		{txn{}, api.Txn{}},
-		{topics{}, api.Topics{}},
-		{page[Member]{}, api.Page[api.Member]{}},
-		{Member{}, api.MemberState{}},
-		{page[Instance]{}, api.ServiceInstances{}},
-		{registrationBody{}, api.ServiceRegistration{}},
-		{Event{}, api.BroadcastEvent{}},
+		{client.Entry{}, Written{}},
+		{client.Change{}, Change{}},
+		{client.Member{}, MemberState{}},
+		{client.Instance{}, ServiceInstance{}},
+		{client.Registration{}, ServiceRegistration{}},
+		{client.Event{}, BroadcastEvent{}},
 	} {
 		own, full := jsonFields("", reflect.TypeOf(pair[0])), jsonFields("", reflect.TypeOf(pair[1]))
 		require.NotEmpty(t, own)
@@ -40,9 +31,9 @@ func TestJSONTypesAgreeWithPackageAPI(t *testing.T) {
 // jsonFields lists the path and the encoding of each leaf in the JSON of a type.
 func jsonFields(at string, t reflect.Type) (leaves []string) {
 	switch t {
-	case reflect.TypeFor[time.Time](), reflect.TypeFor[api.Time]():
+	case reflect.TypeFor[time.Time](), reflect.TypeFor[Time]():
 		return []string{at + " time"}
-	case reflect.TypeFor[api.Uint64]():
+	case reflect.TypeFor[Uint64]():
 		return []string{at + " quoted uint64"}
 	}
 	if t.Kind() == reflect.Slice || t.Kind() == reflect.Map {

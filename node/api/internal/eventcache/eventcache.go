@@ -1,13 +1,12 @@
-package api
-
-// This file lets the watchers of a topic share the encoding of each event.
+// Package eventcache lets the watchers of a topic share the encoding of each event.
+package eventcache
 
 import (
 	"sync"
 	"time"
 )
 
-// Limits of an eventCache. Watchers that keep up are within a few events of each other; one that is further behind encodes its
+// Limits of a Cache. Watchers that keep up are within a few events of each other; one that is further behind encodes its
 // events again. Guesses.
 const (
 	cachedEvents     = 1024
@@ -15,12 +14,12 @@ const (
 	cachedEventsFor  = 10 * time.Second // then the cache is emptied, so that an idle node holds none
 )
 
-// eventKey identifies one encoding of one change.
-type eventKey struct {
-	topic  string
-	seq    uint64
-	name   string // of the event
-	ndjson bool
+// Key identifies one encoding of one change.
+type Key struct {
+	Topic  string
+	Seq    uint64
+	Name   string // of the event
+	NDJSON bool
 }
 
 // cachedEvent is encoded by the first watcher that needs it.
@@ -31,30 +30,30 @@ type cachedEvent struct {
 	err     error
 }
 
-// eventCache holds the most recently encoded events. The zero value is empty. It is safe for concurrent use.
-type eventCache struct {
+// Cache holds the most recently encoded events. The zero value is empty. It is safe for concurrent use.
+type Cache struct {
 	mu     sync.Mutex
-	events map[eventKey]*cachedEvent
-	order  []eventKey // oldest first
+	events map[Key]*cachedEvent
+	order  []Key // oldest first
 	bytes  int
 }
 
-// get returns the encoding under key, and calls encode if there is none yet. size is that of the event's values. The result must not
+// Get returns the encoding under key, and calls encode if there is none yet. size is that of the event's values. The result must not
 // be modified.
-func (c *eventCache) get(key eventKey, size int, encode func() ([]byte, error)) ([]byte, error) {
+func (c *Cache) Get(key Key, size int, encode func() ([]byte, error)) ([]byte, error) {
 	e := c.entry(key, size)
 	e.once.Do(func() { e.encoded, e.err = encode() })
 	return e.encoded, e.err
 }
 
-func (c *eventCache) entry(key eventKey, size int) *cachedEvent {
+func (c *Cache) entry(key Key, size int) *cachedEvent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.events[key]; e != nil {
 		return e
 	}
 	if c.events == nil {
-		c.events = map[eventKey]*cachedEvent{}
+		c.events = map[Key]*cachedEvent{}
 		time.AfterFunc(cachedEventsFor, c.clear)
 	}
 	e := &cachedEvent{size: size}
@@ -67,7 +66,7 @@ func (c *eventCache) entry(key eventKey, size int) *cachedEvent {
 	return e
 }
 
-func (c *eventCache) clear() {
+func (c *Cache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.events, c.order, c.bytes = nil, nil, 0

@@ -1,4 +1,4 @@
-package client
+package api_test
 
 import (
 	"io/fs"
@@ -9,9 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/client"
 )
 
-func TestNewClientFindsTheNodeAsTheCommandDoes(t *testing.T) {
+func TestLightClientFindsTheNodeAsTheCommandDoes(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the paths are those of Linux")
 	}
@@ -30,44 +31,45 @@ func TestNewClientFindsTheNodeAsTheCommandDoes(t *testing.T) {
 	t.Setenv("XDG_DATA_HOME", dir)
 	t.Setenv("XDG_RUNTIME_DIR", "/r")
 	for _, c := range []struct {
-		cfg                       Config
+		cfg                       client.Config
 		envAPI, envHome, envToken string
 		addr, code                string
 	}{
 		{addr: "unix:/r/p2pnode/api.sock"},
 		{envHome: dir, addr: socket("")},
 		{envHome: dir, envAPI: "unix:/a", addr: "unix:/a"},
-		{cfg: Config{Home: dir + "/tcp"}, envAPI: "unix:/a", addr: "tcp://127.0.0.1:1"},
-		{cfg: Config{Node: "n1", Home: dir}, addr: socket("default/n1")},
-		{cfg: Config{Node: "x/n2"}, addr: socket("x/n2")},
-		{cfg: Config{API: "unix:/b", Node: "n1"}, addr: "unix:/b"},
-		{cfg: Config{Home: dir + "/off"}, code: node.CodeAPINotRunning},
-		{cfg: Config{Node: "n9"}, code: node.CodeUnknownTestnet},
-		{cfg: Config{Node: "../n1"}, code: node.CodeBadUsage},
-		{cfg: Config{API: "api.sock"}, code: node.CodeBadUsage},
+		{cfg: client.Config{Home: dir + "/tcp"}, envAPI: "unix:/a", addr: "tcp://127.0.0.1:1"},
+		{cfg: client.Config{Node: "n1", Home: dir}, addr: socket("default/n1")},
+		{cfg: client.Config{Node: "x/n2"}, addr: socket("x/n2")},
+		{cfg: client.Config{API: "unix:/b", Node: "n1"}, addr: "unix:/b"},
+		{cfg: client.Config{Home: dir + "/off"}, code: node.CodeAPINotRunning},
+		{cfg: client.Config{Node: "n9"}, code: node.CodeUnknownTestnet},
+		{cfg: client.Config{Node: "../n1"}, code: node.CodeBadUsage},
+		{cfg: client.Config{API: "api.sock"}, code: node.CodeBadUsage},
 		{envToken: dir + "/missing", code: node.CodeBadUsage},
-		{envToken: "client_test.go", code: node.CodeBadUsage}, // more than one line
+		{envToken: "doc.go", code: node.CodeBadUsage}, // more than one line
 	} {
 		t.Setenv("P2PNODE_API", c.envAPI)
 		t.Setenv("P2PNODE_HOME", c.envHome)
 		t.Setenv("P2PNODE_TOKEN_FILE", c.envToken)
-		client, err := NewClient(c.cfg)
-		require.Equal(t, c.code, Code(err), "%+v", c)
+		light, err := client.NewClient(c.cfg)
+		require.Equal(t, c.code, client.Code(err), "%+v", c)
 		if c.code == "" {
-			require.Equal(t, c.addr, client.conn.Load().Addr)
+			_, err = light.Get(t.Context(), "a")
+			require.ErrorContains(t, err, c.addr, "the error names the address that was tried")
 		}
 	}
 }
 
-func TestAMissingNodeFailsCallsAndWatches(t *testing.T) {
-	c, err := NewClient(Config{Home: t.TempDir()})
+func TestLightClientFailsWithoutANode(t *testing.T) {
+	c, err := client.NewClient(client.Config{Home: t.TempDir()})
 	require.NoError(t, err)
 	_, err = c.Get(t.Context(), "a")
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.ErrorContains(t, err, "p2pnode run")
-	codes := []string{Code(err)}
+	codes := []string{client.Code(err)}
 	for _, err := range c.Watch(t.Context(), "") {
-		codes = append(codes, Code(err))
+		codes = append(codes, client.Code(err))
 	}
 	require.Equal(t, []string{node.CodeAPINotRunning, node.CodeAPINotRunning}, codes)
 }
