@@ -40,7 +40,7 @@ A block that could not be submitted stays in the state file, and the next run su
 				}
 			}
 			if cfg.Bitcoin, err = bitcoin.NewClient(rpc); err != nil {
-				return err
+				return miner.WithCode(err)
 			}
 			defer cfg.Bitcoin.Close()
 			return a.reconnecting(c.Context(), func(ctx context.Context, c *api.Client) error { return a.mine(ctx, c, cfg) })

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/libp2p/go-libp2p/core/control"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
@@ -16,7 +17,6 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 const (
@@ -29,8 +29,6 @@ const (
 // Gater refuses dials to the private addresses of other sites. They would leave through the uplink, and hosting
 // providers report that as a scan. It is safe for concurrent use.
 type Gater struct {
-	p2phost.LoopbackOnly // for the methods that allow everything
-
 	view       func() view
 	restricted []netip.Prefix
 	permitted  *lru.Cache[netip.Addr, struct{}]
@@ -61,6 +59,15 @@ func (g *Gater) InterceptAddrDial(_ peer.ID, addr multiaddr.Multiaddr) bool {
 	_, permitted := g.permitted.Get(ip)
 	return permitted || g.view().inOwnNetwork(ip)
 }
+
+// InterceptPeerDial implements connmgr.ConnectionGater.
+func (*Gater) InterceptPeerDial(peer.ID) bool { return true }
+
+// InterceptAccept implements connmgr.ConnectionGater.
+func (*Gater) InterceptAccept(network.ConnMultiaddrs) bool { return true }
+
+// InterceptUpgraded implements connmgr.ConnectionGater.
+func (*Gater) InterceptUpgraded(network.Conn) (bool, control.DisconnectReason) { return true, 0 }
 
 // InterceptSecured implements connmgr.ConnectionGater. A handshake proves that the remote address leads to a peer.
 func (g *Gater) InterceptSecured(_ network.Direction, _ peer.ID, conn network.ConnMultiaddrs) bool {

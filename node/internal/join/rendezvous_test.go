@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 )
@@ -15,13 +15,15 @@ func TestRendezvousKey(t *testing.T) {
 	require.Equal(t, "12208e0105d7a6a1b2bc5ddd5f5e388cf30a073901791f0e676f32430b912e748db9", rendezvousKey("main", authority).HexString())
 }
 
+// hostWithID is a host of which only the ID can be used.
+type hostWithID struct{ host.Host }
+
+func (hostWithID) ID() peer.ID { return "self" }
+
 func TestForeignRecordsDisplaceNoMember(t *testing.T) {
-	h, err := libp2p.New(libp2p.NoListenAddrs)
-	require.NoError(t, err)
-	defer h.Close()
 	var found []peer.ID
 	r := Rendezvous{
-		Host: h, Admits: func(id peer.ID) bool { return id == "member" },
+		Host: hostWithID{}, Admits: func(id peer.ID) bool { return id == "member" },
 		Found: func(p peer.AddrInfo) { found = append(found, p.ID) },
 	}
 	collect := r.collector(nil)

@@ -4,14 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 func statuses(checks []feature.Check) map[string]string {
@@ -70,14 +68,7 @@ func TestARecoveryThatCannotFinishIsReported(t *testing.T) {
 }
 
 func TestEveryDropIsCountedWithAReason(t *testing.T) {
-	tracer := p2phost.NewMeshTracer()
-	tracer.RejectMessage(nil, pubsub.RejectValidationThrottled)
-	tracer.RejectMessage(nil, pubsub.RejectValidationIgnored)
-	tracer.RejectMessage(nil, pubsub.RejectValidationIgnored)
-	tracer.UndeliverableMessage(nil)
-	tracer.DropRPC(nil, "")
 	var m feature.Metrics
-	tracer.Metrics(&m)
 	countMetrics(&m, []replica.Count{
 		{Name: replica.CountLagged, Label: "state", N: 5},
 		{Name: replica.CountLagged, Label: "members", N: 6},
@@ -85,21 +76,15 @@ func TestEveryDropIsCountedWithAReason(t *testing.T) {
 	})
 	dropped := map[string]float64{}
 	for _, one := range m {
-		for _, what := range []string{"dropped", "rejected", "undeliverable"} {
-			if strings.Contains(one.Name, what) {
-				require.EqualValues(t, feature.Counter, one.Kind)
-				dropped[strings.Join([]string{one.Name, one.Labels["stream"], one.Labels["reason"]}, " ")] = one.Value
-			}
+		if strings.Contains(one.Name, "dropped") || strings.Contains(one.Name, "rejected") {
+			require.EqualValues(t, feature.Counter, one.Kind)
+			dropped[strings.Join([]string{one.Name, one.Labels["stream"], one.Labels["reason"]}, " ")] = one.Value
 		}
 	}
 	require.Equal(t, map[string]float64{
-		"gossipsub_messages_rejected_total  validation_throttled": 1,
-		"gossipsub_messages_rejected_total  validation_ignored":   2,
-		"gossipsub_messages_undeliverable_total  queue_full":      1,
-		"gossipsub_rpc_dropped_total  queue_full":                 1,
-		"p2pnode_events_dropped_total state slow_reader":          5,
-		"p2pnode_events_dropped_total members slow_reader":        6,
-		"p2pnode_state_dropped_total  queue_full":                 7,
-		"p2pnode_state_dropped_total  replica_full":               0,
+		"p2pnode_events_dropped_total state slow_reader":   5,
+		"p2pnode_events_dropped_total members slow_reader": 6,
+		"p2pnode_state_dropped_total  queue_full":          7,
+		"p2pnode_state_dropped_total  replica_full":        0,
 	}, dropped)
 }

@@ -10,8 +10,6 @@ import (
 	"github.com/btcsuite/btcd/address/v2"
 	"github.com/btcsuite/btcd/chaincfg/v2"
 	"github.com/btcsuite/btcd/txscript/v2"
-
-	"github.com/p2pnode/p2pnode/node"
 )
 
 // chains are the supported chains, with Bitcoin Core's name where it differs from btcd's.
@@ -45,7 +43,7 @@ func (info chainInfo) checkSynced() error {
 	case info.Chain == chaincfg.RegressionNetParams.Name, info.Chain == chaincfg.SimNetParams.Name:
 		return nil // a new private chain is in its initial download until somebody mines a block
 	case info.InitialBlockDownload: // it may not have received the newer headers yet
-		return node.NewError(node.CodeBitcoinSyncing, nil,
+		return newError(Syncing, nil,
 			fmt.Sprintf("the Bitcoin node is still syncing: it is in its initial download, at block %d", info.Blocks),
 			"wait until it has caught up; on a chain of your own, lower Bitcoin Core's minimumchainwork and raise its maxtipage")
 	}
@@ -83,7 +81,7 @@ func PayoutScript(text string, chain *chaincfg.Params) ([]byte, error) {
 	if others != nil {
 		detail = fmt.Sprintf("the address %s belongs to %s, but the Bitcoin node is on %s", text, strings.Join(others, " or "), chain.Name)
 	}
-	return nil, node.NewError(node.CodeBitcoinAddress, nil, detail,
+	return nil, newError(BadAddress, nil, detail,
 		fmt.Sprintf("copy an address from a wallet for %s, such as one that begins with %s1", chain.Name, chain.Bech32HRPSegwit))
 }
 

@@ -1,5 +1,5 @@
 // Package bitcoin gets block templates from a Bitcoin node, builds blocks from them and submits them (BIP 22, 23, 34, 141 and 145).
-// Its errors are of the type *node.Error, or those of a context.
+// Its errors are of the type *Error, or those of a context.
 package bitcoin
 
 // This file holds the JSON-RPC client. btcd's rpcclient has no contexts, which a long poll needs.
@@ -19,7 +19,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
@@ -78,7 +77,7 @@ func NewClient(cfg Config) (*Client, error) {
 // Close closes the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-func usage(detail, hint string) error { return node.NewError(node.CodeBadUsage, nil, detail, hint) }
+func usage(detail, hint string) error { return newError(BadConfig, nil, detail, hint) }
 
 // parseURL never quotes the URL in an error, because it may hold a password.
 func parseURL(cfg Config) (*url.URL, error) {
@@ -139,10 +138,10 @@ func (c *Client) await(ctx context.Context, result any, method string, params ..
 	case err != nil:
 		return c.unreachable(err.Error(), "check that it is running, and the port and scheme in --rpc")
 	case status == http.StatusUnauthorized:
-		return node.NewError(node.CodeBitcoinAuth, nil, "the Bitcoin node at "+c.url.Host+" refused the user name or password",
+		return newError(Refused, nil, "the Bitcoin node at "+c.url.Host+" refused the user name or password",
 			"the file of --rpc-cookie must hold the node's user:password")
 	case status == http.StatusForbidden:
-		return node.NewError(node.CodeBitcoinAuth, nil, "the Bitcoin node at "+c.url.Host+" does not allow this client to call "+method,
+		return newError(Refused, nil, "the Bitcoin node at "+c.url.Host+" does not allow this client to call "+method,
 			"check its settings rpcallowip and rpcwhitelist")
 	case json.Unmarshal(body, &reply) != nil || reply.Result == nil && reply.Error == nil:
 		return c.unreachable(fmt.Sprintf("the reply has HTTP status %d and is not JSON-RPC", status),
@@ -180,22 +179,22 @@ func explain(method string, e *rpcError) error {
 	case codeDownloading, codeStarting:
 		return syncing(e.Error())
 	case codeNoPeers:
-		return node.NewError(node.CodeBitcoinSyncing, nil, "the Bitcoin node has no peers: "+e.Error(), "connect it to its network")
+		return newError(Syncing, nil, "the Bitcoin node has no peers: "+e.Error(), "connect it to its network")
 	case codeNoMethod:
 		return unsupported("the Bitcoin node has no method %s", method)
 	}
-	return node.NewError(node.CodeBitcoinUnreachable, e, fmt.Sprintf("the Bitcoin node refused %s: %v", method, e), "see its log")
+	return newError(Unreachable, e, fmt.Sprintf("the Bitcoin node refused %s: %v", method, e), "see its log")
 }
 
 func (c *Client) unreachable(cause, hint string) error {
-	return node.NewError(node.CodeBitcoinUnreachable, nil, "cannot reach the Bitcoin node at "+c.url.Host+": "+cause, hint)
+	return newError(Unreachable, nil, "cannot reach the Bitcoin node at "+c.url.Host+": "+cause, hint)
 }
 
 func syncing(detail string) error {
-	return node.NewError(node.CodeBitcoinSyncing, nil, "the Bitcoin node is still syncing: "+detail,
+	return newError(Syncing, nil, "the Bitcoin node is still syncing: "+detail,
 		"wait until it has caught up; btcd also reports this if its newest block is more than a day old")
 }
 
 func unsupported(format string, args ...any) error {
-	return node.NewError(node.CodeBitcoinUnsupported, nil, fmt.Sprintf(format, args...), "")
+	return newError(Unsupported, nil, fmt.Sprintf(format, args...), "")
 }

@@ -76,7 +76,7 @@ type miner struct {
 	view       api.Miner // the node's last answer
 
 	template *bitcoin.Template // nil during an outage
-	outage   *node.Error       // of the Bitcoin node
+	outage   *bitcoin.Error    // of the Bitcoin node
 	updates  <-chan update
 	unfollow context.CancelFunc
 	tasks    sync.WaitGroup
@@ -85,6 +85,11 @@ type miner struct {
 // Run mines until cfg.Blocks are accepted, ctx ends or there is an error. Both nodes must answer at the start; later it waits for them.
 // It returns the last status, which is zero if mining has not begun.
 func Run(ctx context.Context, cfg Config) (Status, error) {
+	status, err := run(ctx, cfg)
+	return status, WithCode(err)
+}
+
+func run(ctx context.Context, cfg Config) (Status, error) {
 	m := &miner{Config: cfg, unfollow: func() {}}
 	defer m.tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -275,7 +280,7 @@ func (m *miner) status() Status {
 		}
 	}
 	if e := m.outage; e != nil {
-		s.Waiting = &Waiting{e.Code, e.Detail, e.Hint}
+		s.Waiting = &Waiting{codes[e.Cause], e.Detail, e.Hint}
 	} else if jobs := m.view.Jobs; len(jobs) > 0 && jobs[len(jobs)-1].Job.Waiting != nil {
 		w := jobs[len(jobs)-1].Job.Waiting
 		s.Waiting = &Waiting{w.Cause, w.Detail, w.Hint}

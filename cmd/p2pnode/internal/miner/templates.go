@@ -94,8 +94,8 @@ func (m *miner) fetch(ctx context.Context) error {
 
 // tolerate begins an outage for an error that a restart of the Bitcoin node can cause, and returns all others.
 func (m *miner) tolerate(err error) error {
-	e, ok := errors.AsType[*node.Error](err)
-	if !ok || e.Code != node.CodeBitcoinUnreachable && e.Code != node.CodeBitcoinSyncing && e.Code != node.CodeBitcoinAuth {
+	e, ok := errors.AsType[*bitcoin.Error](err)
+	if !ok || !e.Temporary() {
 		return err
 	}
 	m.unfollow()

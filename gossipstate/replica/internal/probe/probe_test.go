@@ -9,35 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/libp2p/go-libp2p"
-	"github.com/libp2p/go-libp2p/core/crypto"
-	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
-	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
-
-// newProber returns a prober on a new host that listens on a loopback TCP port.
-func newProber(t *testing.T) (*Prober, host.Host) {
-	t.Helper()
-	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
-	require.NoError(t, err)
-	t.Cleanup(func() { h.Close() })
-	return &Prober{Host: h, Timeout: time.Minute}, h // long enough for a busy machine
-}
-
-func newPeerID(t *testing.T) peer.ID {
-	t.Helper()
-	key, _, err := crypto.GenerateEd25519Key(nil)
-	require.NoError(t, err)
-	id, err := peer.IDFromPrivateKey(key)
-	require.NoError(t, err)
-	return id
-}
 
 func TestWhatDialsShowIsJudged(t *testing.T) {
 	type step struct {
@@ -87,37 +62,4 @@ func TestWhatDialsShowIsJudged(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
-	r, _ := newProber(t)
-	_, other := newProber(t)
-	addrs := other.Addrs()
-	require.Equal(t, liveness.Reached, r.Reach(t.Context(), other.ID(), addrs, nil))
-	require.Equal(t, liveness.Unreachable, r.Reach(t.Context(), newPeerID(t), addrs, nil), "a different peer listens there")
-	require.Equal(t, addrs[0], r.ListenAddr(t.Context(), other.ID(), addrs))
-	require.Nil(t, r.ListenAddr(t.Context(), newPeerID(t), addrs), "a different peer listens there")
-	require.False(t, r.Refuses(t.Context(), addrs[0]))
-	require.Equal(t, network.NotConnected, r.Host.Network().Connectedness(other.ID()), "it leaves no connection")
-	require.NoError(t, other.Close())
-	require.True(t, r.Refuses(t.Context(), addrs[0]))
-	require.Nil(t, r.ListenAddr(t.Context(), other.ID(), addrs))
-	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), other.ID(), addrs, nil))
-	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), other.ID(), nil, addrs[0]))
-	require.Equal(t, liveness.Unreachable, r.Reach(t.Context(), other.ID(), nil, nil))
-}
-
-// The kernel closes the sockets of a killed process one at a time, so an immediate redial may find the port still open.
-func TestAPortThatClosesDuringTheHandshakeRefuses(t *testing.T) {
-	r, _ := newProber(t)
-	dying, err := manet.Listen(multiaddr.StringCast("/ip4/127.0.0.1/tcp/0"))
-	require.NoError(t, err)
-	go func() {
-		conn, err := dying.Accept()
-		dying.Close()
-		if err == nil {
-			conn.Close()
-		}
-	}()
-	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), newPeerID(t), nil, dying.Multiaddr()))
 }

@@ -1,4 +1,4 @@
-package catalog_test
+package node_test
 
 import (
 	"context"

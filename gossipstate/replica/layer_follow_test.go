@@ -1,4 +1,6 @@
-package layer_test
+package replica_test
+
+// This file tests package layer, and what replica offers to the layers.
 
 import (
 	"crypto/rand"
@@ -20,12 +22,12 @@ import (
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
-const prefix = gossipstate.LayerPrefix + "test"
+const layerPrefix = gossipstate.LayerPrefix + "test"
 
-// write sets two keys to the same value in one commit.
-func write(t *testing.T, n *layertest.Node, value int) {
+// writePair sets two keys to the same value in one commit.
+func writePair(t *testing.T, n *layertest.Node, value int) {
 	b := fmt.Append(nil, value)
-	_, err := n.Main.Write(t.Context(), gossipstate.Mutation{Key: prefix + "/a", Value: b}, gossipstate.Mutation{Key: prefix + "/b", Value: b})
+	_, err := n.Main.Write(t.Context(), gossipstate.Mutation{Key: layerPrefix + "/a", Value: b}, gossipstate.Mutation{Key: layerPrefix + "/b", Value: b})
 	require.NoError(t, err)
 }
 
@@ -34,17 +36,17 @@ func TestFollowYieldsWholeCommitsAndEndsWithTheLatest(t *testing.T) {
 		c := layertest.New(t, 2)
 		reader, writer := c.Nodes[0], c.Nodes[1]
 		batches := 0
-		for batch, err := range layer.Follow(t.Context(), reader.Replica, reader.Main, prefix) {
+		for batch, err := range layer.Follow(t.Context(), reader.Replica, reader.Main, layerPrefix) {
 			require.NoError(t, err)
 			if batches++; batches == 1 {
 				require.Empty(t, batch)
 				c.Partition(writer)
-				write(t, writer, 0)
+				writePair(t, writer, 0)
 				time.Sleep(time.Minute)
 				c.Heal()
 				go func() {
 					for i := range 200 {
-						write(t, writer, i+1)
+						writePair(t, writer, i+1)
 						time.Sleep(7 * time.Millisecond)
 					}
 				}()
@@ -77,19 +79,19 @@ func TestAWriteRuleNarrowsWhoContributes(t *testing.T) {
 		id, err := peer.IDFromPrivateKey(key)
 		require.NoError(t, err)
 		authority := layertest.New(t, 0).AddWithKey(key, func(cfg *replica.Config) { cfg.Gate, _ = replica.NewGate(id) })
-		write(t, authority, 1)
-		require.False(t, authority.Contributes(replica.PeerOf(gossipstate.ID{1}), prefix), "a non-member")
+		writePair(t, authority, 1)
+		require.False(t, authority.Contributes(replica.PeerOf(gossipstate.ID{1}), layerPrefix), "a non-member")
 		ruled := false
-		for batch, err := range layer.Follow(t.Context(), authority.Replica, authority.Main, prefix) {
+		for batch, err := range layer.Follow(t.Context(), authority.Replica, authority.Main, layerPrefix) {
 			require.NoError(t, err)
-			if len(batch) == 1 && !authority.Contributes(id, prefix) {
+			if len(batch) == 1 && !authority.Contributes(id, layerPrefix) {
 				require.True(t, ruled)
-				require.True(t, authority.Contributes(id, prefix+"2"), "the rule is for exactly one prefix")
+				require.True(t, authority.Contributes(id, layerPrefix+"2"), "the rule is for exactly one prefix")
 				return
 			}
 			ruled = true
 			_, err = authority.EditAccess(t.Context(), func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
-				return a.AllowWrite(gossipstate.ID{1}, prefix), nil
+				return a.AllowWrite(gossipstate.ID{1}, layerPrefix), nil
 			})
 			require.NoError(t, err)
 		}
