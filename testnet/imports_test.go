@@ -1,15 +1,15 @@
 package testnet
 
 import (
-	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,31 +18,32 @@ import (
 func TestImportersCompileNoGenericContainerAgain(t *testing.T) {
 	t.Parallel()
 	const module = "github.com/p2pnode/p2pnode/"
-	root, err := filepath.Abs("..")
-	require.NoError(t, err)
-	for pkg, types := range map[string][]string{
-		"gossipstate":         {"State"},
-		"gossipstate/replica": {"Replica", "Follower", "Inspector"},
-		"node":                {"Node"},
-		"node/api":            {"Server", "Client"},
-		"node/query":          {"Service"},
-	} {
-		source := fmt.Sprintf("package probe\n\nimport p %q\n\n", module+pkg)
-		for _, name := range types {
-			source += fmt.Sprintf("func Use%s(v *p.%[1]s) any { return v }\n", name)
+	unavoidable := containersCompiledFor(t, map[string]string{"github.com/libp2p/go-libp2p-pubsub": "PubSub"})
+	require.NotEmpty(t, unavoidable, "pubsub has an LRU cache, which shows that this test finds containers")
+	compiled := containersCompiledFor(t, map[string]string{
+		module + "gossipstate":         "State",
+		module + "gossipstate/replica": "Replica Follower Inspector",
+		module + "node":                "Node",
+		module + "node/api":            "Server Client",
+	})
+	require.Empty(t, missing(compiled, unavoidable))
+}
+
+// containersCompiledFor compiles a package that uses the given types of each package, and returns the generic containers whose
+// methods its object file has.
+func containersCompiledFor(t *testing.T, types map[string]string) []string {
+	var imports, uses string
+	for i, pkg := range slices.Sorted(maps.Keys(types)) {
+		imports += fmt.Sprintf("import p%d %q\n", i, pkg)
+		for name := range strings.FieldsSeq(types[pkg]) {
+			uses += fmt.Sprintf("func Use%s(v *p%d.%[1]s) any { return v }\n", name, i)
 		}
-		dir := t.TempDir()
-		overlay, err := json.Marshal(map[string]any{
-			"Replace": map[string]string{filepath.Join(root, "docs/probe/probe.go"): filepath.Join(dir, "probe.go")},
-		})
-		require.NoError(t, err)
-		require.NoError(t, writeFile(filepath.Join(dir, "probe.go"), []byte(source)))
-		require.NoError(t, writeFile(filepath.Join(dir, "overlay.json"), overlay))
-		path, err := runIn(root, "go", "list", "-overlay", filepath.Join(dir, "overlay.json"), "-export", "-f", "{{.Export}}", module+"docs/probe")
-		require.NoError(t, err)
-		object, err := os.ReadFile(strings.TrimSpace(path))
-		require.NoError(t, err)
-		method := regexp.MustCompile(`(btree|golang-lru/v2[a-z/]*)\.\(\*\w+\[[^\]]*`).Find(object)
-		assert.Empty(t, string(method), "a package that imports %s compiles this again", pkg)
 	}
+	source := filepath.Join(t.TempDir(), "probe.go")
+	require.NoError(t, writeFile(source, []byte("package probe\n"+imports+uses)))
+	path, err := runIn("..", "go", "list", "-export", "-f", "{{.Export}}", source)
+	require.NoError(t, err)
+	object, err := os.ReadFile(strings.TrimSpace(path))
+	require.NoError(t, err)
+	return regexp.MustCompile(`(btree|golang-lru/v2[a-z/]*)\.\(\*\w+\[go\.shape[^\]]*`).FindAllString(string(object), -1)
 }

@@ -66,7 +66,7 @@ func (s *Server) openConsul() (err error) {
 	return err
 }
 
-func (s *Server) consulRoutes() *consul.Handler {
+func (s *Server) consulRoutes() consulHandler {
 	cfg := consul.Config{
 		Source: s.full.Services(), Datacenter: cmp.Or(s.cfg.ConsulDatacenter, "dc1"), Coordinates: s.full.Coordinates,
 		Topic: s.fullTopic(""), KeyPrefixes: s.cfg.ConsulKV, IgnoreConsistent: s.cfg.ConsulIgnoreConsistent, Permit: permitConsul,

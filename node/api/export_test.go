@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"reflect"
 	"slices"
 	"strings"
@@ -81,8 +82,14 @@ func exportOf(t testing.TB, owner *replica.Snapshot) string {
 	n.exports.snapshots = []*replica.Snapshot{owner}
 	s, err := New(n, config(t, "unix:none"))
 	require.NoError(t, err)
-	return inProcess(t, handlerOf(s), "GET", "/v1/export").body
+	response := recorderWithDeadline{httptest.NewRecorder()}
+	handlerOf(s).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost/v1/export", nil))
+	return response.Body.String()
 }
+
+type recorderWithDeadline struct{ *httptest.ResponseRecorder }
+
+func (recorderWithDeadline) SetWriteDeadline(time.Time) error { return nil }
 
 // lines are those of an export, their ends included.
 func lines(export string) []string { return slices.Collect(strings.Lines(export)) }

@@ -26,7 +26,7 @@ import (
 )
 
 // inProcess gives the answer of handler without a connection.
-func inProcess(t testing.TB, handler http.Handler, method, path string) answer {
+func inProcess(t *testing.T, handler http.Handler, method, path string) answer {
 	t.Helper()
 	rec := httptest.NewRecorder()
 	handler.ServeHTTP(rec, httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+path, nil))

@@ -44,7 +44,10 @@ func callWithToken(ctx context.Context, handler http.Handler, secret, request, b
 // streamWithToken starts a watch. The channel gets its whole response when it ends.
 func streamWithToken(t *testing.T, s *Server, secret string) <-chan answer {
 	ended := make(chan answer, 1)
-	go func() { ended <- callWithToken(t.Context(), handlerOf(s), secret, "GET /v1/watch/state", "") }()
+	streaming := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		handlerOf(s).ServeHTTP(recorderWithDeadline{w.(*httptest.ResponseRecorder)}, r)
+	})
+	go func() { ended <- callWithToken(t.Context(), streaming, secret, "GET /v1/watch/state", "") }()
 	synctest.Wait()
 	return ended
 }

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
 const (
@@ -123,22 +123,13 @@ type Service struct {
 	stopped    bool
 	responders map[string]Responder
 	calls      map[callKey]*call
-	limiters   limiterCache
+	limiters   cache.LRU[peer.ID, *rate.Limiter]
 	counters   Counters
-}
-
-// limiterCache hides the generic type of an LRU cache, whose methods every importing package would otherwise compile again.
-type limiterCache interface {
-	Add(peer.ID, *rate.Limiter) bool
-	Get(peer.ID) (*rate.Limiter, bool)
 }
 
 // New returns the service of a replica and registers the query protocol on its host. Call Run to tie the responders to a context.
 func New(r *replica.Replica, cfg Config) (*Service, error) {
-	limiters, err := simplelru.NewLRU[peer.ID, *rate.Limiter](maxLimiters, nil)
-	if err != nil {
-		return nil, err
-	}
+	limiters := cache.New[peer.ID, *rate.Limiter](maxLimiters)
 	s := &Service{
 		replica: r, host: r.Host(), protocol: protocolOf(r.Network()), keepPeers: cfg.KeepPeers, dials: make(chan struct{}, maxDials),
 		responders: map[string]Responder{Ping: pong}, calls: map[callKey]*call{}, limiters: limiters,

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/libp2p/go-libp2p/core/control"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -17,6 +16,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
 const (
@@ -31,12 +31,12 @@ const (
 type Gater struct {
 	view       func() view
 	restricted []netip.Prefix
-	permitted  *lru.Cache[netip.Addr, struct{}]
+	permitted  cache.LRU[netip.Addr, struct{}]
 }
 
 // NewGater returns a gater for the private addresses within restricted.
 func NewGater(m *Machine, restricted []netip.Prefix) *Gater {
-	permitted, _ := lru.New[netip.Addr, struct{}](maxPermitted) // the size is valid
+	permitted := cache.New[netip.Addr, struct{}](maxPermitted)
 	return &Gater{view: m.view, restricted: restricted, permitted: permitted}
 }
 

@@ -6,9 +6,8 @@ import (
 	"math/bits"
 	"net/netip"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
 // Both limits are guesses.
@@ -60,12 +59,11 @@ type selection struct{ service, tag string }
 
 // targetCache keeps the targets of large services until they change. It is safe for concurrent use.
 type targetCache struct {
-	recent *lru.Cache[selection, targets]
+	recent cache.LRU[selection, targets]
 }
 
 func newTargetCache() targetCache {
-	recent, _ := lru.New[selection, targets](cachedTargets) // the size is valid
-	return targetCache{recent}
+	return targetCache{cache.New[selection, targets](cachedTargets)}
 }
 
 func (c targetCache) of(s *service.Service, tag string) targets {

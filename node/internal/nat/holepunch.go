@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -21,6 +20,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
 const (
@@ -56,7 +56,7 @@ type holePuncher struct {
 	wg   sync.WaitGroup // background retries and closes
 
 	failed chan struct{} // holds a token after a failed attempt
-	offers *lru.Cache[peer.ID, offer]
+	offers cache.LRU[peer.ID, offer]
 	public func() []multiaddr.Multiaddr // set by start
 
 	mu       sync.Mutex
@@ -68,7 +68,7 @@ type holePuncher struct {
 }
 
 func newHolePuncher(log *slog.Logger) *holePuncher {
-	offers, _ := lru.New[peer.ID, offer](maxPunches) // the size is valid
+	offers := cache.New[peer.ID, offer](maxPunches)
 	return &holePuncher{log: log, offers: offers, done: make(chan struct{}), failed: make(chan struct{}, 1), retrying: map[peer.ID]bool{}}
 }
 

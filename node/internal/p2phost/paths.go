@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
 // All are guesses.
@@ -35,7 +35,7 @@ const (
 // Paths remembers the IP addresses to which TCP has stalled because of the MTU. It is safe for concurrent use.
 type Paths struct {
 	stalls chan *watchedConn
-	holes  *lru.Cache[netip.Addr, BlackHole]
+	holes  cache.LRU[netip.Addr, BlackHole]
 }
 
 // BlackHole is a path that silently drops large packets.
@@ -47,7 +47,7 @@ type BlackHole struct {
 
 // NewPaths returns a Paths that knows no path yet.
 func NewPaths() *Paths {
-	holes, _ := lru.New[netip.Addr, BlackHole](maxBlackHoles) // fails only for a size below 1
+	holes := cache.New[netip.Addr, BlackHole](maxBlackHoles)
 	return &Paths{stalls: make(chan *watchedConn, maxMTUTests), holes: holes}
 }
 
