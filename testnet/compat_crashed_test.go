@@ -92,10 +92,10 @@ func crashFile(t *testing.T, name string) string {
 	return string(data)
 }
 
-// storedRecords returns all keys and values in a fixture's state.db, without its free pages or its redo log.
-func storedRecords(t *testing.T, name string) string {
+// storedRecords returns all keys and values in the state.db of a data directory, without its free pages or its redo log.
+func storedRecords(t *testing.T, home string) string {
 	t.Helper()
-	db, err := bbolt.Open(filepath.Join(crashFixtures, name, "state.db"), 0, &bbolt.Options{ReadOnly: true})
+	db, err := bbolt.Open(filepath.Join(home, "state.db"), 0, &bbolt.Options{ReadOnly: true})
 	require.NoError(t, err)
 	defer db.Close()
 	var all strings.Builder
@@ -112,7 +112,7 @@ func storedRecords(t *testing.T, name string) string {
 }
 
 func TestCompatFixtureOfCrashHasEveryRecord(t *testing.T) {
-	stored := storedRecords(t, "n1")
+	stored := storedRecords(t, filepath.Join(crashFixtures, "n1"))
 	for what, text := range map[string]string{
 		"a pin":              "local/pins/main",
 		"a handover":         "~/.p2pnode/handover/",
@@ -124,7 +124,7 @@ func TestCompatFixtureOfCrashHasEveryRecord(t *testing.T) {
 	}
 	require.NotContains(t, stored, "app/logged")
 	require.Contains(t, crashFile(t, "state.db.log"), "app/logged")
-	require.Contains(t, storedRecords(t, "n2"), "app/deleted")
+	require.Contains(t, storedRecords(t, filepath.Join(crashFixtures, "n2")), "app/deleted")
 	for _, text := range []string{"expires", "service", "nightly"} {
 		require.Contains(t, crashFile(t, "api-tokens.json"), text)
 	}

@@ -17,32 +17,31 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// The released binary and the current one each list their interface, one line per item. Items may be added, but not removed.
+// The latest release and the current binary each list their interface, one line per item. Items may be added, but not removed.
 func TestCompatInterface(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		released, current := upMixed(t, testbin.Release(t, version)).using(testbin.Release(t, version)), up(t, 1)
-		for _, part := range []struct {
-			name string
-			list func(testNet) []string
-		}{
-			{"commands and flags", func(n testNet) []string { return listCommands(n) }},
-			{"config keys", listConfigKeys},
-			{"error slugs", listErrorSlugs},
-			{"HTTP API", listHTTPAPI},
-			{"JSON output", listJSONOutput},
-		} {
-			t.Run(part.name, func(t *testing.T) {
-				requireKept(t, part.list(testNet{t, released.o, released.l}), part.list(testNet{t, current.o, current.l}))
-			})
-		}
-		t.Run("metrics", func(t *testing.T) {
-			want, n := listMetrics(testNet{t, released.o, released.l}), testNet{t, current.o, current.l}
-			require.NotEmpty(t, want)
-			n.poll(n.within(soon), "all metrics of the release", func() (any, bool) { // some appear only after a background task has run
-				gone := missing(want, listMetrics(n))
-				return gone, len(gone) == 0
-			})
+	binary := testbin.Release(t, testbin.Latest)
+	released, current := upMixed(t, binary).using(binary), up(t, 1)
+	for _, part := range []struct {
+		name string
+		list func(testNet) []string
+	}{
+		{"commands and flags", func(n testNet) []string { return listCommands(n) }},
+		{"config keys", listConfigKeys},
+		{"error slugs", listErrorSlugs},
+		{"HTTP API", listHTTPAPI},
+		{"JSON output", listJSONOutput},
+	} {
+		t.Run(part.name, func(t *testing.T) {
+			requireKept(t, part.list(testNet{t, released.o, released.l}), part.list(testNet{t, current.o, current.l}))
+		})
+	}
+	t.Run("metrics", func(t *testing.T) {
+		want, n := listMetrics(testNet{t, released.o, released.l}), testNet{t, current.o, current.l}
+		require.NotEmpty(t, want)
+		n.poll(n.within(soon), "all metrics of the release", func() (any, bool) { // some appear only after a background task has run
+			gone := missing(want, listMetrics(n))
+			return gone, len(gone) == 0
 		})
 	})
 }

@@ -3,6 +3,7 @@ package testnet
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ import (
 
 func TestCompatReleasesRefuseOnlyAMarkedStore(t *testing.T) {
 	t.Parallel()
+	testbin.Release(t, "0.1") // skips before the node starts
 	n := up(t, 1)
 	runs := func(binary string, keys int) {
 		t.Helper()
@@ -42,13 +44,20 @@ func TestCompatReleasesRefuseAStoreWithAnUnappliedLog(t *testing.T) {
 	n := up(t, 1)
 	n.set("n1", "app/color", "teal")
 	n.kill("n1")
-	for _, version := range []string{"0.1", "0.2", "0.3", "0.4"} {
+	for _, version := range testbin.Runnable("0.1") {
+		if version == "0.5" { // which introduced the format
+			break
+		}
 		release := testbin.Release(t, version) // building it must not use up the deadline
 		out, err := command(n.within(soon), release, "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
 		require.Error(t, err, version)
 		require.Contains(t, string(out), "data format 4, written by a newer version", version)
 	}
-	for _, binary := range []string{currentBinary(t), testbin.Release(t, "0.4"), testbin.Release(t, "0.3")} {
+	downgrades := []string{currentBinary(t)}
+	for _, version := range slices.Backward(testbin.Runnable("0.3")) {
+		downgrades = append(downgrades, testbin.Release(t, version))
+	}
+	for _, binary := range downgrades {
 		_, err := Restart(t.Context(), n.using(binary).o, "n1")
 		require.NoError(t, err)
 		require.Equal(t, map[string]string{"app/color": "teal"}, n.appValues("n1"))
@@ -60,6 +69,6 @@ func TestCompatReleaseAcceptsTheConfigOfInit(t *testing.T) {
 	home := t.TempDir()
 	out, err := command(t.Context(), currentBinary(t), "--home", home, "init", "--profile", "local").CombinedOutput()
 	require.NoError(t, err, string(out))
-	out, err = command(t.Context(), testbin.Release(t, "0.2"), "--home", home, "config", "show").CombinedOutput()
+	out, err = command(t.Context(), testbin.Release(t, testbin.Runnable("0.2")[0]), "--home", home, "config", "show").CombinedOutput()
 	require.NoError(t, err, string(out))
 }

@@ -18,64 +18,55 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// These tests compare the source of each release with that of this checkout.
+// These tests compare the source of the latest release with that of this checkout. That release has passed them for the earlier ones.
 
 func TestCompatGoAPI(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("needs the releases")
-	}
+	source := testbin.Source(t, testbin.Latest)
 	apidiff, err := runIn("tools", "go", "tool", "-n", "apidiff") // builds the tool and prints its path
 	require.NoError(t, err)
 	apidiff = strings.TrimSpace(apidiff)
-	eachRelease(t, func(t *testing.T, version string) {
-		const module = "github.com/p2pnode/p2pnode"
-		source := testbin.Source(t, version)
-		testbin.Release(t, version) // apidiff then finds the compiled packages in the build cache
-		released := filepath.Join(t.TempDir(), "released.api")
-		_, err := runIn(source, apidiff, "-m", "-w", released, module)
-		require.NoError(t, err)
-		report, err := runIn("..", apidiff, "-m", "-incompatible", released, module)
-		require.NoError(t, err)
-		if report != "" { // apidiff exits with 0 whatever it finds
-			t.Errorf("incompatible changes since %s:\n%s", version, report)
-		}
-	})
+	const module = "github.com/p2pnode/p2pnode"
+	testbin.Release(t, testbin.Latest) // apidiff then finds the compiled packages in the build cache
+	released := filepath.Join(t.TempDir(), "released.api")
+	_, err = runIn(source, apidiff, "-m", "-w", released, module)
+	require.NoError(t, err)
+	report, err := runIn("..", apidiff, "-m", "-incompatible", released, module)
+	require.NoError(t, err)
+	if report != "" { // apidiff exits with 0 whatever it finds
+		t.Errorf("incompatible changes since %s:\n%s", testbin.Latest, report)
+	}
 }
 
 // Many JSON fields appear only in rare events, so that comparing output cannot find them all. For each struct of the release that
 // has JSON tags, some struct of this checkout must have all of its fields. Structs may be renamed, moved and extended.
 func TestCompatJSONStructs(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		released, current := jsonStructs(t, testbin.Source(t, version)), jsonStructs(t, "..")
-		require.NotEmpty(t, released)
-		for _, old := range released {
-			if strings.Contains(filepath.ToSlash(old.position.Filename), "/internal/dashboard/") {
-				continue // every release has documented that these routes belong to its page and may change
-			}
-			if !slices.ContainsFunc(current, func(s jsonStruct) bool { return len(missing(old.fields, s.fields)) == 0 }) {
-				t.Errorf("no struct has all JSON fields of the one at %s in the release: %s", old.position, old.fields)
-			}
+	released, current := jsonStructs(t, testbin.Source(t, testbin.Latest)), jsonStructs(t, "..")
+	require.NotEmpty(t, released)
+	for _, old := range released {
+		if strings.Contains(filepath.ToSlash(old.position.Filename), "/internal/dashboard/") {
+			continue // every release has documented that these routes belong to its page and may change
 		}
-	})
+		if !slices.ContainsFunc(current, func(s jsonStruct) bool { return len(missing(old.fields, s.fields)) == 0 }) {
+			t.Errorf("no struct has all JSON fields of the one at %s in the release: %s", old.position, old.fields)
+		}
+	}
 }
 
 // Many metrics appear only after their first event, so their names are also compared in the source.
 func TestCompatMetricNames(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		metricName := regexp.MustCompile(`^"(p2pnode|gossipsub)_[a-z0-9_]+"$`)
-		names := func(root string) (all []string) {
-			inspectSource(t, root, func(n ast.Node, _ token.Position) {
-				if literal, ok := n.(*ast.BasicLit); ok && metricName.MatchString(literal.Value) {
-					all = append(all, literal.Value)
-				}
-			})
-			return all
-		}
-		requireKept(t, names(testbin.Source(t, version)), names(".."))
-	})
+	metricName := regexp.MustCompile(`^"(p2pnode|gossipsub)_[a-z0-9_]+"$`)
+	names := func(root string) (all []string) {
+		inspectSource(t, root, func(n ast.Node, _ token.Position) {
+			if literal, ok := n.(*ast.BasicLit); ok && metricName.MatchString(literal.Value) {
+				all = append(all, literal.Value)
+			}
+		})
+		return all
+	}
+	requireKept(t, names(testbin.Source(t, testbin.Latest)), names(".."))
 }
 
 // jsonStruct is a struct type that has JSON tags.

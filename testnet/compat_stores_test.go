@@ -16,7 +16,10 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// In these tests, release 0.2 writes the stores that it introduced, and this checkout starts on them.
+// In these tests, a release writes the stores that 0.2 introduced, and this checkout starts on them.
+
+// oldestWithVoters returns 0.2, or the oldest later release that tests may run.
+func oldestWithVoters() string { return testbin.Runnable("0.2")[0] }
 
 // upRelease starts a testnet of a release. Its commands also use that release.
 func upRelease(t *testing.T, version string, nodes, voters int) voterNet {
@@ -54,7 +57,7 @@ func (n voterNet) consumeRecord(name string) string {
 
 func TestCompatVotersUpgradeOneAtATime(t *testing.T) {
 	t.Parallel()
-	n := upRelease(t, "0.2", 3, 3)
+	n := upRelease(t, oldestWithVoters(), 3, 3)
 	ctx := n.within(5 * soon)
 	require.Equal(t, 1, n.commit(ctx, "n1", "first"))
 	require.Contains(t, n.consumeRecord("n1"), "first")
@@ -74,7 +77,7 @@ func TestCompatVotersUpgradeOneAtATime(t *testing.T) {
 // The group has one voter, so everything must come from its own store.
 func TestCompatVoterOpensSnapshotAndLog(t *testing.T) {
 	t.Parallel()
-	n := upRelease(t, "0.2", 1, 1)
+	n := upRelease(t, oldestWithVoters(), 1, 1)
 	ctx := n.within(10 * soon)
 	n.commit(ctx, "n1", "in-snapshot")
 	token := n.fencingToken("n1")
@@ -100,7 +103,7 @@ func TestCompatVoterOpensSnapshotAndLog(t *testing.T) {
 
 func TestCompatCursorsResumeAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
-	n := upRelease(t, "0.2", 2, 0)
+	n := upRelease(t, oldestWithVoters(), 2, 0)
 	n.restartWithConfig("n1", `
 [[handler]]
 on = "broadcast:deploy"
@@ -131,7 +134,7 @@ command = ["sh", "-c", 'echo "$(cat)" >>deployed']
 
 func TestCompatTagsRingsAndAdoptedKeysSurviveAnUpgrade(t *testing.T) {
 	t.Parallel()
-	n := upRelease(t, "0.2", 2, 0)
+	n := upRelease(t, oldestWithVoters(), 2, 0)
 	n.cli("n1", "tags", "set", "role=db", "zone=eu")
 	n.cli("n1", "ring", "join", "cache")
 	n.cli("n2", "state", "set", "app/adopted", "kept", "--wait", "all")

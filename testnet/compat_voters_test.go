@@ -13,12 +13,12 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// Voters of 0.2 are upgraded in turn, two of them onto new disks. Restart waits only until a node is ready.
+// Released voters are upgraded in turn, two of them onto new disks. Restart waits only until a node is ready.
 func TestCompatVotersAreReadyOnlyWhenTheyVote(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	current := o.Binary
-	o.Binary, o.Voters = testbin.Release(t, "0.2"), len(founders)
+	o.Binary, o.Voters = testbin.Release(t, oldestWithVoters()), len(founders)
 	n := voterNet{upWith(t, o, len(founders)).using(current), map[string]*api.Client{}}
 	for _, name := range founders {
 		n.clients[name] = n.client(name)

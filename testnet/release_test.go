@@ -11,7 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// eachRelease runs f as a parallel subtest for each released version.
+// eachRelease runs f as a parallel subtest for each released version. A subtest that runs the release may be skipped; see
+// testbin.Runnable.
 func eachRelease(t *testing.T, f func(t *testing.T, version string)) {
 	for _, version := range testbin.Releases {
 		t.Run(version, func(t *testing.T) {

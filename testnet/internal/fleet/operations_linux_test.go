@@ -80,8 +80,9 @@ func (f *fleet) initialRoles(plan []string) []role {
 	some(len(roles)/3, func(r *role) { r.topics = append(r.topics, "some") })
 	some(3, func(r *role) { r.topics = append(r.topics, "few") })
 	if slices.Contains(plan, "upgrade") {
-		releases, given := []string{"0.4", "0.3", "0.2"}, 0 // every run has all of them
-		some(len(roles)/3, func(r *role) {
+		releases, given := testbin.Runnable("0.2"), 0 // every run has all of them
+		slices.Reverse(releases)
+		some(max(len(roles)/3, len(releases)), func(r *role) {
 			r.release = releases[given%len(releases)]
 			given++
 		})

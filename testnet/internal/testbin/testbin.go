@@ -17,7 +17,10 @@ import (
 )
 
 // Releases names the released versions, oldest first.
-var Releases = []string{"0.1", "0.2", "0.3", "0.4"}
+var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5"}
+
+// Latest is the newest release.
+var Latest = Releases[len(Releases)-1]
 
 // Commits holds the commit of each release.
 var Commits = map[string]string{
@@ -25,6 +28,7 @@ var Commits = map[string]string{
 	"0.2": "3474b71312e346456fe6f5260524102e0cc130ec",
 	"0.3": "c51c75cc769f2e3a9f7c96bdf0d783723c481fc4",
 	"0.4": "1e2383e415fb8aa7ccd5145c96397d3cb7afdb59",
+	"0.5": "d4c10ea15cc561eca91c0e4cd9ae55882d24ba80",
 }
 
 const (
@@ -32,7 +36,19 @@ const (
 	binaryEnv = "P2PNODE_TEST_BINARY"
 	// releasesEnv names a directory that keeps the binaries of the releases between runs.
 	releasesEnv = "P2PNODE_TEST_RELEASES"
+	// allReleasesEnv, if set, lets tests run every release.
+	allReleasesEnv = "P2PNODE_TEST_ALL_RELEASES"
 )
+
+// Runnable returns the releases from oldest on that tests may build, oldest first. A release takes minutes to build, so by default
+// only the last two are.
+func Runnable(oldest string) []string {
+	first := slices.Index(Releases, oldest)
+	if os.Getenv(allReleasesEnv) == "" {
+		first = max(first, len(Releases)-2)
+	}
+	return slices.Clone(Releases[first:])
+}
 
 var (
 	scratch string   // created and removed by Main
@@ -83,7 +99,7 @@ func Current(t testing.TB) string {
 	})
 }
 
-// Release returns the path of a released p2pnode.
+// Release returns the path of a released p2pnode. It skips the test if the release is not Runnable.
 func Release(t testing.TB, version string) string {
 	t.Helper()
 	source, dir := Source(t, version), os.Getenv(releasesEnv)
@@ -114,6 +130,9 @@ func Source(t testing.TB, version string) string {
 		t.Skip("needs release " + version)
 	}
 	require.Contains(t, Commits, version)
+	if Runnable(version)[0] != version {
+		t.Skipf("needs release %s: set %s=1", version, allReleasesEnv)
+	}
 	return once(t, scratch, "source-"+version, func(source string) error {
 		module, err := exec.Command("go", "env", "GOMOD").Output()
 		if err != nil {
