@@ -66,6 +66,13 @@ func (s *Server) openConsul() (err error) {
 	return err
 }
 
+// consulHandler is a *consul.Handler. Naming that type in a method of Server would make every importing package compile the B-tree
+// in it again.
+type consulHandler interface {
+	http.Handler
+	Run(context.Context)
+}
+
 func (s *Server) consulRoutes() consulHandler {
 	cfg := consul.Config{
 		Source: s.full.Services(), Datacenter: cmp.Or(s.cfg.ConsulDatacenter, "dc1"), Coordinates: s.full.Coordinates,
