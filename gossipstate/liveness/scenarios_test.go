@@ -27,6 +27,9 @@ func (s *swarm) only(dead ...int) {
 
 func TestACrashIsSeenByAll(t *testing.T) {
 	for _, n := range []int{2, 3, 8, 32, 100} {
+		if n > 32 && testing.Short() {
+			break
+		}
 		for _, resets := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%d nodes, resets %t", n, resets), func(t *testing.T) {
 				s := settled(t, n, 8, trusting)

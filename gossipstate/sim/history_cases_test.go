@@ -104,6 +104,7 @@ func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
 }
 
 func TestRandomHistoriesFailUnderTheOldRulesAndReplay(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	failed := 0
 	for seed := uint64(1); seed <= 10; seed++ {

@@ -35,7 +35,7 @@ func TestDenseSeeds(t *testing.T) { runHistories(t, cmp.Or(*historyCount, 40), r
 func runHistories(t *testing.T, count int, run func(seed uint64) historyResult) {
 	test := t.Name()
 	if testing.Short() {
-		count = max(1, count/10)
+		count = max(1, count/30)
 	}
 	gcPercent := debug.SetGCPercent(800) // the heap is small, so collections would take a quarter of the time
 	t.Cleanup(func() { debug.SetGCPercent(gcPercent) })
@@ -104,4 +104,11 @@ func saveHistory(t *testing.T, path string, h keyHistory) {
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
 	require.NoError(t, os.WriteFile(path, []byte(h.String()), 0o644))
 	t.Log("wrote", path)
+}
+
+// skipIfShort leaves a simulation that takes seconds to the gate.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a long simulation")
+	}
 }

@@ -62,6 +62,7 @@ func shortHistory(t *testing.T, lines string) keyHistory {
 }
 
 func TestHistoryReplaysExactlyFromItsText(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	generated := runSeed(4, nil)
 	require.Equal(t, generated, replayPlain(mustParseHistory(t, generated.history.String())))

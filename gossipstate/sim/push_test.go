@@ -118,6 +118,7 @@ func (c spreadCase) run(t tester, seed uint64, nodes int) (median, p99 time.Dura
 }
 
 func TestChangesOfABusyTopicSpreadQuicklyInFewBytes(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, c := range spreadCases {
 		if c.median == 0 {

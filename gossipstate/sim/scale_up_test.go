@@ -46,6 +46,7 @@ func (k crashKind) requireDetected(s *sightings, victim int) {
 }
 
 func TestCrashIsDetectedInTimeDuringScaleUp(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, k := range crashKinds {
 		for _, c := range [][2]int{{3, 0}, {8, 0}, {2, 1}, {3, 1}, {3, 2}, {3, 5}, {4, 1}, {4, 4}, {5, 2}, {7, 1}, {3, 17}} {
@@ -64,6 +65,7 @@ func TestCrashIsDetectedInTimeDuringScaleUp(t *testing.T) {
 
 // A machine is replaced every 25 s, so that the members disagree about which of them are new.
 func TestCrashIsDetectedInTimeDuringRollingReplacement(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, k := range crashKinds {
 		for size := 3; size <= 8; size++ {
