@@ -74,6 +74,12 @@ func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 		return failure{resultTimeout, "not dialled: no recent UDP or IPv6 dial from this node has succeeded"}
 	case errors.Is(err, network.ErrResourceLimitExceeded):
 		return failure{resultOther, "this node has reached its connection limit"}
+	case isRelayStatus(err, "RESOURCE_LIMIT_EXCEEDED"):
+		return failure{resultRefused, "the relay has reached its limit of connections (kubo: 16 for one peer); wait, or name further peers"}
+	case isRelayStatus(err, "NO_RESERVATION"):
+		return failure{resultRefused, "the peer has no reservation at that relay"}
+	case isRelayStatus(err, "CONNECTION_FAILED"):
+		return failure{resultRefused, "the relay cannot connect to the peer, which may have gone or have too many connections"}
 	case isTimeout(err):
 		return failure{resultTimeout, fmt.Sprintf("no answer in %.0f s (firewall, or wrong address)", max(1, waited.Seconds()))}
 	case isHandshake(err):
@@ -104,6 +110,11 @@ func isHandshake(err error) bool {
 	var transport *quic.TransportError
 	return errors.As(err, &transport) && transport.ErrorCode.IsCryptoError() ||
 		strings.Contains(err.Error(), "failed to negotiate security protocol")
+}
+
+// isRelayStatus reports whether a relay has refused a circuit with the given status. go-libp2p passes it on only as text.
+func isRelayStatus(err error, status string) bool {
+	return strings.Contains(err.Error(), "error opening relay circuit: "+status)
 }
 
 // hostPort is the part of addr that a person recognizes.

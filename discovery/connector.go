@@ -21,6 +21,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 )
 
 // dialTimeout bounds one dial of a candidate, all its addresses: the transports give each 5 s, one after the other.
@@ -33,6 +35,7 @@ const protectTag = "p2pnode/chosen"
 type connector struct {
 	*Discovery
 	table      *candidates
+	rule       *addrrank.Rule
 	dialing    int
 	exchanging bool
 	eager      backoff // between exchanges while neighbours are missing
@@ -54,6 +57,7 @@ type dialed struct {
 func newConnector(d *Discovery) *connector {
 	return &connector{
 		Discovery: d,
+		rule:      &addrrank.Rule{Host: d.host, Trusted: d.cfg.Profile != WAN},
 		table:     newCandidates(d.host.ID(), d.cfg, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
 		eager:     backoff{first: eagerExchange, most: d.cfg.ExchangeInterval},
 		results:   make(chan dialed),
@@ -242,6 +246,13 @@ func (c *connector) allowed(addrs []ma.Multiaddr) []ma.Multiaddr {
 	return addrs
 }
 
+// dialable returns the addresses of a candidate that may be dialled now. Its lists are judged separately, because an address
+// that has worked, or an old record, must not displace a new port on the same host.
+func (c *connector) dialable(id peer.ID) []ma.Multiaddr {
+	known := c.table.byPeer[id]
+	return distinct(known.worked, c.rule.Dialable(id, known.signed), c.rule.Dialable(id, known.unsigned))
+}
+
 // handle processes an event and reports whether it may matter to the rendezvous loops.
 func (c *connector) handle(e any) bool {
 	switch e := e.(type) {
@@ -252,6 +263,10 @@ func (c *connector) handle(e any) bool {
 			c.learn(e.Conn, e.SignedPeerRecord)
 		}
 		return changed
+	case event.EvtLocalAddressesUpdated:
+		if slices.ContainsFunc(e.Current, func(a event.UpdatedAddress) bool { return a.Action == event.Added }) {
+			c.table.retrySoon(time.Now())
+		}
 	case event.EvtPeerProtocolsUpdated:
 		return c.meet(e.Peer)
 	case event.EvtPeerConnectednessChanged:
@@ -301,6 +316,7 @@ func (c *connector) news(e any) bool {
 func (c *connector) dial(ctx context.Context, infos []peer.AddrInfo) {
 	for _, info := range infos {
 		c.dialing++
+		info.Addrs = c.dialable(info.ID)
 		c.wg.Go(func() {
 			err := c.connect(ctx, info)
 			if ctx.Err() != nil {

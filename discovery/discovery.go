@@ -89,7 +89,10 @@ func (d *Discovery) run(ctx context.Context, started func()) error {
 // runConnector maintains the neighbours until ctx is done, and signals wakes when they change.
 func (d *Discovery) runConnector(ctx context.Context, started func(), wakes ...chan struct{}) error {
 	sub, err := d.host.EventBus().Subscribe(
-		[]any{new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged)},
+		[]any{
+			new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged),
+			new(event.EvtLocalAddressesUpdated),
+		},
 		eventbus.Name("discovery"), eventbus.BufSize(256))
 	if err != nil {
 		return fmt.Errorf("discovery: subscribe to connections: %w", err)

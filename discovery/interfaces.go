@@ -13,12 +13,6 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 )
 
-// Both are guesses.
-const (
-	interfacesSettle = time.Second     // after a notification, since a change comes as several of them
-	interfacesPoll   = 5 * time.Second // where the system sends no notifications
-)
-
 // multicastInterfaces lists the interfaces on which mDNS can find peers, and returns a text that changes with them and their addresses.
 // Probable bridges come last, because Linux lets a socket join a multicast group on only 20 interfaces.
 func multicastInterfaces() (usable []net.Interface, state string) {
@@ -56,7 +50,7 @@ func dialableIPs(ifi *net.Interface) (ips []netip.Addr) {
 // followInterfaces restarts mDNS and redials the known peers whenever the interfaces change, until ctx is done. known is their state
 // from before mDNS started.
 func (d *Discovery) followInterfaces(ctx context.Context, known string) {
-	check := func() {
+	addrrank.WatchInterfaces(ctx, func() {
 		_, state := multicastInterfaces()
 		if state == known {
 			return
@@ -67,10 +61,5 @@ func (d *Discovery) followInterfaces(ctx context.Context, known string) {
 		if c := d.connector.Load(); c != nil {
 			c.do(ctx, func() { c.table.retrySoon(time.Now()) })
 		}
-	}
-	notifyInterfaces(ctx, check)
-	for ctx.Err() == nil {
-		check()
-		sleep(ctx, interfacesPoll, nil, 0)
-	}
+	})
 }

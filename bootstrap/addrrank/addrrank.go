@@ -1,5 +1,5 @@
-// Package addrrank selects the addresses of a peer that are most likely to reach it. A host with containers has an address on each of
-// their bridges, and these must not push its real address out of a bounded list.
+// Package addrrank selects the addresses of a peer that may be dialled, and those that are most likely to reach it. A host with
+// containers has an address on each of their bridges, and these must not push its real address out of a bounded list.
 //
 // The package serves the other packages of this module. Its functions are safe for concurrent use, and do not modify their arguments.
 package addrrank

@@ -4,8 +4,8 @@ package replica
 
 import (
 	"context"
-	"slices"
 
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
@@ -14,34 +14,27 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 )
 
-// maxRelaysDialled is how many relays this node connects to in order to reach one member. A node has two reservations.
-const maxRelaysDialled = 2
-
-// dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore. A relay that is not connected is used
-// only if it is a live member, and only at the addresses that it has signed itself.
-func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
-	p, v, book := PeerOf(owner), t.Holder, t.r.host.Peerstore()
-	signed := signedAddrs(v, owner)
-	book.AddAddrs(p, t.r.prober.Dialable(p, signed), peerstore.TempAddrTTL)
-	var relays []peer.ID
-	for _, addr := range signed {
-		relay, relayed := probe.RelayOf(addr)
-		if !relayed || len(relays) == maxRelaysDialled || slices.Contains(relays, relay) || t.r.isConnected(relay) {
-			continue
-		}
-		if id, err := OwnerOf(relay); err == nil && id != v.Self && v.Live.Status(id) == liveness.Alive {
-			relays = append(relays, relay)
-			book.AddAddrs(relay, t.r.prober.Dialable(relay, signedAddrs(v, id)), peerstore.TempAddrTTL)
-			book.AddAddr(p, multiaddr.StringCast("/p2p/"+relay.String()+"/p2p-circuit"), peerstore.TempAddrTTL)
+// dialRule returns the rule for the addresses of members.
+func dialRule(h host.Host, cfg *Config) *addrrank.Rule {
+	rule := &addrrank.Rule{Host: h, Trusted: cfg.Liveness.Trusting || cfg.Gate != nil}
+	if gater := cfg.Gater; gater != nil {
+		rule.Allows = func(p peer.ID, addr multiaddr.Multiaddr) bool {
+			return gater.InterceptPeerDial(p) && gater.InterceptAddrDial(p, addr)
 		}
 	}
+	return rule
+}
+
+// dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore.
+func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
+	p := PeerOf(owner)
+	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, signedAddrs(t.Holder, owner)), peerstore.TempAddrTTL)
 	return p
 }
 

@@ -17,9 +17,9 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -189,16 +189,17 @@ func (t *loop) referrals(topic string) []peer.AddrInfo {
 	return t.referred[topic]
 }
 
-// addrsForReader returns the addresses of a member that can be of use to a reader at the given one.
-func addrsForReader(member peer.AddrInfo, reader multiaddr.Multiaddr) (addrs []string) {
-	for _, addr := range member.Addrs {
-		switch _, relayed := probe.RelayOf(addr); {
-		case relayed:
-		case manet.IsIPLoopback(addr) && !manet.IsIPLoopback(reader):
-		case manet.IsPublicAddr(reader) && !manet.IsPublicAddr(addr):
-		default:
-			addrs = append(addrs, addr.String()+"/p2p/"+member.ID.String())
+// addrsForReader returns the addresses of a member without those that a reader at the given one cannot reach, and so need not learn.
+// The reader decides which of them it dials.
+func addrsForReader(member peer.AddrInfo, reader multiaddr.Multiaddr) (texts []string) {
+	reachable := multiaddr.FilterAddrs(member.Addrs, func(addr multiaddr.Multiaddr) bool {
+		if manet.IsPublicAddr(reader) {
+			return manet.IsPublicAddr(addr)
 		}
+		return manet.IsIPLoopback(reader) || !manet.IsIPLoopback(addr)
+	})
+	for _, addr := range addrrank.Best(reachable, maxReferAddrs) {
+		texts = append(texts, addr.String()+"/p2p/"+member.ID.String())
 	}
-	return addrs[:min(len(addrs), maxReferAddrs)]
+	return texts
 }

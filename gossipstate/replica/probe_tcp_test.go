@@ -26,7 +26,7 @@ func newProber(t *testing.T) (*probe.Prober, host.Host) {
 	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
 	t.Cleanup(func() { h.Close() })
-	return &probe.Prober{Host: h, Timeout: time.Minute}, h // long enough for a busy machine
+	return &probe.Prober{Host: h, Rule: dialRule(h, &Config{}), Timeout: time.Minute}, h // long enough for a busy machine
 }
 
 func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
@@ -74,30 +74,10 @@ func (forbidding) InterceptSecured(network.Direction, peer.ID, network.ConnMulti
 func (forbidding) InterceptUpgraded(network.Conn) (bool, control.DisconnectReason) { return true, 0 }
 
 func TestTheGaterOfTheHostIsAsked(t *testing.T) {
-	r, _ := newProber(t)
-	r.Gater = forbidding{}
+	r, own := newProber(t)
+	r.Rule = dialRule(own, &Config{Gater: forbidding{}})
 	_, other := newProber(t)
 	require.Empty(t, r.Dialable(other.ID(), other.Addrs()))
-}
-
-func TestOnlyDirectAddressesOfThePeerAreDialled(t *testing.T) {
-	r, _ := newProber(t)
-	p, q := newPeerID(t), newPeerID(t)
-	var addrs []multiaddr.Multiaddr
-	for _, s := range []string{
-		"/ip4/192.0.2.1/tcp/1", "/ip4/192.0.2.1/tcp/1/p2p/" + p.String(), "/ip4/192.0.2.2/tcp/1/p2p/" + q.String(),
-		"/ip4/192.0.2.3/tcp/1/p2p/" + q.String() + "/p2p-circuit", "/p2p/" + p.String(),
-	} {
-		addrs = append(addrs, multiaddr.StringCast(s))
-	}
-	require.Equal(t, addrs[:1], r.Dialable(p, addrs))
-	udp := multiaddr.StringCast("/ip4/192.0.2.1/udp/1/quic-v1")
-	addrs = append(addrs, multiaddr.StringCast("/ip4/192.0.2.1/tcp/2"), udp, multiaddr.StringCast("/ip4/192.0.2.1/udp/2/quic-v1"))
-	require.Equal(t, []multiaddr.Multiaddr{addrs[0], udp}, r.Dialable(p, addrs), "one TCP and one UDP address per host")
-	for i := range 20 {
-		addrs = append(addrs, multiaddr.StringCast(fmt.Sprintf("/ip4/192.0.2.%d/tcp/1", i+9)))
-	}
-	require.Len(t, r.Dialable(p, addrs), 8)
 }
 
 // A relay that is already connected may be used, but its refusal is no evidence about the peer.

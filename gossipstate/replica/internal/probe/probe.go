@@ -12,7 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -21,6 +20,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
@@ -28,8 +28,8 @@ import (
 // Prober probes peers from one host. Its methods are safe for concurrent use, and no goroutine outlives the call that started it.
 type Prober struct {
 	Host    host.Host
-	Gater   connmgr.ConnectionGater // consulted by Dialable; nil allows every address
-	Timeout time.Duration           // for one call of Reach, ListenAddr or Refuses
+	Rule    *addrrank.Rule
+	Timeout time.Duration // for one call of Reach, ListenAddr or Refuses
 }
 
 // attempt is the result of trying one path to a peer.
