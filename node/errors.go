@@ -291,7 +291,7 @@ var explanations = [...]Explanation{
 	{CodeQuotaNearlyFull, 0, 0, "this node has used 80% of its quota on a topic, and writes fail at the limit: delete keys, write on other nodes or topics, or upgrade the members that the hint names"},
 	{CodeReadOnlyNotEnforced, ExitConflict, 409, "some members run a release before 0.4, which treats a read-only member as an ordinary one: upgrade or retire them"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
-	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},
+	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay has reached a limit, in total or for one IP address: use another relay, or raise the limit (network.max_peers on a p2pnode)"},
 	{CodeRelayUnusable, ExitCheck, 0, "a relay is unreachable, refuses this node, or has no address that peers can dial: check network.static_relays, or give the relay its outside address with --announce-add"},
 	{CodeRendezvousFailed, 0, 0, "this node cannot announce itself in the DHT, and keeps trying: check that network.rendezvous names a running DHT server, and that the node has an address or a relay"},
 	{CodeReservedKey, ExitRefused, 403, "the key is reserved for the node's internal use: choose another key"},

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
@@ -75,7 +76,8 @@ func (n *Node) newNAT(self peer.ID) *nat.Manager {
 		AnnounceAdd: slices.DeleteFunc(addrs.MustParse(c.AnnounceAdd), addrs.ForBrowsers), // these do not make the node reachable for nodes
 		RelayOff:    c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
 		HolePunching: c.HolePunching, PortMapping: c.UPnP,
-		Interfaces: n.interfaces, RelayMembers: n.relayMembers, Dial: n.dialServer, Hidden: n.hides, Logger: n.log,
+		Interfaces: n.interfaces, WatchInterfaces: addrrank.WatchInterfaces,
+		RelayMembers: n.relayMembers, Dial: n.dialServer, Hidden: n.hides, Logger: n.log,
 		StaticRelays: slices.DeleteFunc(slices.Clone(n.staticRelays), func(r peer.AddrInfo) bool { return r.ID == self }),
 	})
 }

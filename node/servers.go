@@ -21,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
 )
 
 const (
@@ -85,6 +86,9 @@ func (n *Node) namedServer(id peer.ID) (given []multiaddr.Multiaddr) {
 func (n *Node) dialServer(ctx context.Context, server peer.AddrInfo) error {
 	n.privateDials.PermitResolved(ctx, n.namedServer(server.ID)...)
 	if failed, ok := errors.AsType[*bootstrap.DialError](bootstrap.Dial(ctx, n.bare, server)); ok {
+		if nat.DroppedByServer(failed.Err) {
+			return nat.ErrRelayDrops
+		}
 		reasons := slices.Compact(slices.Sorted(maps.Values(failed.Failures))) // a pasted list has many similar addresses
 		return fmt.Errorf("cannot connect: %s", strings.Join(reasons, "; "))
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
@@ -43,7 +44,7 @@ const (
 )
 
 // Rendezvous announces a node in the standard DHT, and looks up the other members. It is a client of that DHT only for
-// the duration of a visit, and in between stays connected at most to Servers.
+// the duration of a visit, and afterwards keeps only the connections that something else uses.
 type Rendezvous struct {
 	Host        host.Host // without the gate
 	Servers     []peer.AddrInfo
@@ -54,6 +55,7 @@ type Rendezvous struct {
 	Found       func(peer.AddrInfo)
 	Log         *slog.Logger
 
+	visited visited
 	closest []peer.AddrInfo       // the result of the last lookup, which serves while Servers are down
 	failure atomic.Pointer[error] // of the last visit; nil before the first has ended
 }
@@ -114,6 +116,7 @@ func (r *Rendezvous) run(ctx context.Context) error {
 			}
 			due, warned = time.Now().Add(delay), failed
 		}
+		r.hangUp(len(own) == 0)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -122,20 +125,34 @@ func (r *Rendezvous) run(ctx context.Context) error {
 	}
 }
 
-// visitorHost keeps the DHT from protecting connections.
-type visitorHost struct{ host.Host }
+// visitorHost keeps the DHT from protecting connections, and records the peers that it dials.
+type visitorHost struct {
+	host.Host
+	visited *visited
+}
+
+func (h visitorHost) Connect(ctx context.Context, p peer.AddrInfo) error {
+	h.visited.add(h.Host, p.ID)
+	return h.Host.Connect(ctx, p)
+}
+
+func (h visitorHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID) (network.Stream, error) {
+	h.visited.add(h.Host, p)
+	return h.Host.NewStream(ctx, p, ids...)
+}
 
 func (visitorHost) ConnManager() connmgr.ConnManager { return connmgr.NullConnMgr{} }
 
 // visit announces the addresses, and reports the peers that have done the same.
 func (r *Rendezvous) visit(ctx context.Context, own []multiaddr.Multiaddr) error {
-	defer r.hangUp(time.Now())
-	d, err := dht.New(visitorHost{r.Host}, dht.Mode(dht.ModeClient), dht.DisableAutoRefresh(), dht.Concurrency(3))
+	defer r.endStreams()
+	d, err := dht.New(visitorHost{r.Host, &r.visited}, dht.Mode(dht.ModeClient), dht.DisableAutoRefresh(), dht.Concurrency(3))
 	if err != nil {
 		return err
 	}
 	defer d.Close()
 	enter := func(ctx context.Context, server peer.AddrInfo) error {
+		r.visited.add(r.Host, server.ID)
 		if err := r.Dial(ctx, server); err != nil {
 			return err
 		}
@@ -175,7 +192,7 @@ func (r *Rendezvous) exchange(
 		if len(own) > 0 {
 			putErr = messenger.PutProviderAddrs(ctx, server.ID, key, peer.AddrInfo{ID: r.Host.ID(), Addrs: own})
 		}
-		// A put has no response. This request follows it on one stream, so the server has read both before hangUp.
+		// A put has no response. This request follows it on one stream, so the server has read both before the visit ends.
 		providers, _, err := messenger.GetProviders(ctx, server.ID, key)
 		for _, p := range providers {
 			found(*p)
@@ -230,22 +247,50 @@ func (r *Rendezvous) servesDHT(id peer.ID) bool {
 	return supported != ""
 }
 
-// hangUp ends the streams of a visit, and the connections that it has opened and nothing else uses.
-func (r *Rendezvous) hangUp(began time.Time) {
+func (r *Rendezvous) endStreams() {
 	for _, c := range r.Host.Network().Conns() {
-		id, relaying := c.RemotePeer(), false
 		for _, s := range c.GetStreams() {
 			if s.Protocol() == dht.ProtocolDHT {
 				_ = s.Reset()
 			}
-			relaying = relaying || s.Protocol() == proto.ProtoIDv2Hop
-		}
-		switch {
-		case c.Stat().Direction == network.DirInbound, c.Stat().Opened.Before(began), !r.servesDHT(id): // not of this visit
-		case relaying, r.Admits(id), r.Host.ConnManager().IsProtected(id, ""): // in use
-		case addrs.Lists(r.Servers, id): // it may be about to become this node's relay
-		default:
-			_ = c.Close() // the connection is unusable even on error
 		}
 	}
+}
+
+// visited holds the peers that a visit has dialled.
+type visited struct{ peers sync.Map }
+
+// add records p, unless h is connected to it for another reason.
+func (v *visited) add(h host.Host, p peer.ID) {
+	if h.Network().Connectedness(p) == network.NotConnected {
+		v.peers.Store(p, time.Now())
+	}
+}
+
+// hangUp closes the connections that visits have opened and nothing uses. It is called repeatedly, because a dial can complete after
+// its visit, and a use can end. A node that needs a relay keeps the configured servers, which may become its relays.
+func (r *Rendezvous) hangUp(needsRelay bool) {
+	for key, dialled := range r.visited.peers.Range {
+		id := key.(peer.ID)
+		conns := r.Host.Network().ConnsToPeer(id)
+		switch {
+		case r.Admits(id):
+			r.visited.peers.Delete(id)
+		case len(conns) == 0 && time.Since(dialled.(time.Time)) > stepTimeout:
+			r.visited.peers.Delete(id)
+		case r.Host.ConnManager().IsProtected(id, ""):
+		case needsRelay && addrs.Lists(r.Servers, id):
+		default:
+			for _, c := range slices.DeleteFunc(conns, carriesCircuit) {
+				_ = c.Close() // the connection is unusable even on error
+			}
+		}
+	}
+}
+
+// carriesCircuit reports whether c has a relayed connection or a request for a reservation.
+func carriesCircuit(c network.Conn) bool {
+	return slices.ContainsFunc(c.GetStreams(), func(s network.Stream) bool {
+		return s.Protocol() == proto.ProtoIDv2Hop || s.Protocol() == proto.ProtoIDv2Stop
+	})
 }

@@ -55,21 +55,24 @@ type holePuncher struct {
 	done chan struct{}
 	wg   sync.WaitGroup // background retries and closes
 
-	failed chan struct{} // holds a token after a failed attempt
-	offers cache.LRU[peer.ID, offer]
-	public func() []multiaddr.Multiaddr // set by start
+	failed     chan struct{} // holds a token after a failed attempt
+	firstTried chan struct{} // closed after the first attempt
+	offers     cache.LRU[peer.ID, offer]
+	public     func() []multiaddr.Multiaddr // set by start
 
 	mu       sync.Mutex
 	host     host.Host
 	service  *holepunch.Service // nil until there is a public address
 	recent   []HolePunch        // the latest attempt with each peer, newest last
-	watching bool               // closeStalledLoop has been started
 	retrying map[peer.ID]bool   // peers being retried by addrsChanged; true if their addresses changed again meanwhile
 }
 
 func newHolePuncher(log *slog.Logger) *holePuncher {
 	offers := cache.New[peer.ID, offer](maxPunches)
-	return &holePuncher{log: log, offers: offers, done: make(chan struct{}), failed: make(chan struct{}, 1), retrying: map[peer.ID]bool{}}
+	return &holePuncher{
+		log: log, offers: offers, retrying: map[peer.ID]bool{},
+		done: make(chan struct{}), failed: make(chan struct{}, 1), firstTried: make(chan struct{}),
+	}
 }
 
 // identifyHost is a host that exposes its identify service.
@@ -282,19 +285,15 @@ func (p *holePuncher) Trace(e *holepunch.Event) {
 		}
 	}
 	if punch.Err != "" {
-		select {
-		case p.failed <- struct{}{}:
-		default:
-		}
+		signal(p.failed)
 	}
 	p.log.Debug("hole punch", "peer", punch.Peer, "took", punch.Took, "error", punch.Err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.recent = slices.DeleteFunc(p.recent, func(old HolePunch) bool { return old.Peer == punch.Peer })
-	if !p.watching && !p.stopped() { // only now, so that other hosts are not woken for it
-		p.watching = true
-		p.wg.Go(func() { p.closeStalledLoop(p.host.Network()) })
+	if len(p.recent) == 0 {
+		close(p.firstTried)
 	}
+	p.recent = slices.DeleteFunc(p.recent, func(old HolePunch) bool { return old.Peer == punch.Peer })
 	p.recent = append(p.recent, punch)
 	p.recent = p.recent[max(0, len(p.recent)-maxPunches):]
 	if punch.Err == "" && !p.stopped() {

@@ -19,8 +19,8 @@ const (
 	// addedTTL is how long an address counts as new. After that the host either knows it or omits it deliberately, because
 	// the host's own list of interfaces is at most a minute old.
 	addedTTL = 2 * time.Minute
-	// removedTTL is how long the host may still report a removed address. Connections that used it stay open, and peers keep
-	// observing it on them (guess).
+	// removedTTL is how long the host may still report a removed address. Peers have observed it on connections that
+	// used it (guess).
 	removedTTL = time.Hour
 )
 
@@ -73,6 +73,14 @@ func (f *Interfaces) Own(addr multiaddr.Multiaddr, at time.Time) bool {
 		f.refresh(at)
 	}
 	return len(addr) > 0 && slices.ContainsFunc(f.current, addr[:1].Equal)
+}
+
+// Changes reads the interfaces now, and returns the IP addresses that the machine has recently gained and lost.
+func (f *Interfaces) Changes(at time.Time) (added, removed map[string]time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refresh(at)
+	return maps.Clone(f.added), maps.Clone(f.removed)
 }
 
 // has reports whether the IP address of addr is in ips.

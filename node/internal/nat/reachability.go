@@ -49,9 +49,10 @@ type Config struct {
 	Dial         func(context.Context, peer.AddrInfo) error // connects to a relay
 	Hidden       func(multiaddr.Multiaddr) bool             // reports whether an address must not be advertised
 
-	Interfaces   *Interfaces
-	RelayMembers func(context.Context) []peer.AddrInfo // returns the members that run a relay
-	Logger       *slog.Logger
+	Interfaces      *Interfaces
+	WatchInterfaces func(ctx context.Context, check func()) // addrrank.WatchInterfaces; nil in virtual time
+	RelayMembers    func(context.Context) []peer.AddrInfo   // returns the members that run a relay
+	Logger          *slog.Logger
 }
 
 // Manager determines whether peers can reach a host, and publishes the result to the components that depend on it:
@@ -150,6 +151,11 @@ func (r *Manager) Run(ctx context.Context) error {
 	defer loops.Wait()
 	loops.Go(func() { r.relays.run(ctx) })
 	loops.Go(func() { r.recheckLoop(ctx) })
+	interfacesChanged := make(chan struct{}, 1)
+	loops.Go(func() { r.closeDeadLoop(ctx, interfacesChanged) })
+	if watch := r.cfg.WatchInterfaces; watch != nil {
+		loops.Go(func() { watch(ctx, func() { signal(interfacesChanged) }) })
+	}
 	for {
 		r.update()
 		select {

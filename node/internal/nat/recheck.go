@@ -45,10 +45,7 @@ func (r *Manager) recheckLoop(ctx context.Context) {
 	suspected := make(chan struct{}, 1)
 	suspect := func(is bool) {
 		if is {
-			select {
-			case suspected <- struct{}{}:
-			default:
-			}
+			signal(suspected)
 		}
 	}
 	connections := &network.NotifyBundle{

@@ -61,6 +61,11 @@ type Relay struct {
 	backoff time.Duration
 }
 
+// Limited reports whether the relay has probably refused this host because of one of its limits.
+func (r Relay) Limited() bool {
+	return errors.Is(r.Err, ErrRelayFull) || errors.Is(r.Err, ErrRelayDrops)
+}
+
 // relayKeeper keeps reservations at all static relays and, while they are needed, at others that it finds.
 type relayKeeper struct {
 	cfg     *Config
@@ -82,10 +87,26 @@ func newRelayKeeper(cfg *Config, punches *holePuncher) *relayKeeper {
 	return k
 }
 
-func (k *relayKeeper) notify() {
+func (k *relayKeeper) notify() { signal(k.wake) }
+
+// signal puts a token into c, unless it holds one.
+func signal(c chan<- struct{}) {
 	select {
-	case k.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
+	}
+}
+
+// retryNow ends the backoff of the relays that have failed, because this machine's network has changed.
+func (k *relayKeeper) retryNow() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, r := range k.relays {
+		if r.Err != nil {
+			r.due = time.Time{}
+			k.relays[id] = r
+			k.notify()
+		}
 	}
 }
 

@@ -35,6 +35,10 @@ func (r *Manager) Feature(started time.Time) feature.Feature {
 // RelayHint is the fix for a relay that grants no usable reservation.
 const RelayHint = "check that the relay runs and is reachable, or name another with --static-relay"
 
+// RelayLimitHint is the fix for a relay that has reached one of its limits.
+const RelayLimitHint = "kubo serves 8 nodes behind one IP address: give the others another --static-relay, " +
+	"raise the relay's limits, or run --relay-service on a public machine"
+
 // reportRelays reports on the relays that this node uses, and on the one that it runs.
 func (r *Manager) reportRelays(report *feature.Report) {
 	unusable := func(check, detail, hint string) {
@@ -53,7 +57,11 @@ func (r *Manager) reportRelays(report *feature.Report) {
 	name := func(r Relay) string { return feature.LabelOf(r.ID, report.Members) }
 	if len(failed) > 0 {
 		why := func(r Relay) string { return name(r) + ": " + r.Err.Error() }
-		unusable("relay", "no reservation at "+feature.JoinLimited(failed, why), RelayHint)
+		hint := RelayHint
+		if slices.ContainsFunc(failed, Relay.Limited) {
+			hint = RelayLimitHint
+		}
+		unusable("relay", "no reservation at "+feature.JoinLimited(failed, why), hint)
 	} else if len(held) > 0 {
 		report.Add(feature.Check{Name: "relay", Status: feature.CheckOK, Detail: "reservation at " + feature.JoinLimited(held, name)})
 	}

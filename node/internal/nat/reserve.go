@@ -5,7 +5,9 @@ package nat
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -15,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/pb"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multistream"
+	"github.com/quic-go/quic-go"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -28,7 +31,8 @@ const (
 // Values of Relay.Err, besides the errors of a dial.
 var (
 	ErrRelayPending = errors.New("it has not answered yet")
-	ErrRelayFull    = errors.New("it has no reservations left")
+	ErrRelayFull    = errors.New("it has no reservations left, in total or for this public IP address")
+	ErrRelayDrops   = errors.New("it drops the connection, probably because it limits the connections from one IP address")
 	errRelayDenied  = errors.New("it denied this node a reservation")
 	errNoRelay      = errors.New("it offers no relay service")
 	errRelayNAT     = errors.New("it is behind a NAT, and has no address that other peers can dial")
@@ -107,4 +111,13 @@ func explainRefusal(err error) error {
 		return errRelayDenied
 	}
 	return err
+}
+
+// DroppedByServer reports whether a dial has reached a server that ended the connection before the handshake was done. That is
+// how libp2p's resource manager refuses a connection beyond its limit for one IP address.
+func DroppedByServer(err error) bool {
+	if refused, ok := errors.AsType[*quic.TransportError](err); ok {
+		return refused.Remote && refused.ErrorCode == quic.ConnectionRefused
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }

@@ -101,8 +101,7 @@ func (c *Report) relayCauses() []feature.Problem {
 	case c.forwarded() != "":
 		return nil // it needs no relay
 	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
-		return cause("relay-full", "run another relay on a publicly reachable machine: p2pnode run --relay-service",
-			"this node needs a relay, but every known relay is out of reservations")
+		return cause("relay-full", nat.RelayLimitHint, "this node needs a relay, but every known relay has reached one of its limits")
 	case len(c.Relays) > 0:
 		return cause("relay-unusable", nat.RelayHint, "no known relay is of use; %s: %s", c.Relays[0].Peer, c.Relays[0].Why)
 	case c.Reach != nat.Private || c.isolated():

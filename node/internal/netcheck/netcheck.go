@@ -172,7 +172,7 @@ func (k *Checker) checkRelays(ctx context.Context) []RelayCheck {
 	})
 	checks := []RelayCheck{}
 	for _, r := range k.NAT.Relays() {
-		check := RelayCheck{Peer: r.ID.String(), Held: r.Err == nil, Full: errors.Is(r.Err, nat.ErrRelayFull)}
+		check := RelayCheck{Peer: r.ID.String(), Held: r.Err == nil, Full: r.Limited()}
 		if r.Err != nil {
 			check.Why = r.Err.Error()
 		}
