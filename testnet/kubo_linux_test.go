@@ -18,11 +18,12 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// kubo is a DHT server, and a relay with its default limits, on host 0 of a lab. A lab has no way out, and all of
+// kubo is a DHT server, and a relay with its default limits, on a public host of a lab. A lab has no way out, and all of
 // kubo's contacts with public services are switched off as well.
 type kubo struct {
 	t         *testing.T
 	lab       *lab.Lab
+	host      int
 	dir, addr string
 	kill      func()
 }
@@ -37,10 +38,15 @@ const kuboSettings = `{
 
 func startKubo(t *testing.T, hosts *lab.Lab) *kubo {
 	t.Helper()
+	return startKuboOn(t, hosts, 0)
+}
+
+func startKuboOn(t *testing.T, hosts *lab.Lab, host int) *kubo {
+	t.Helper()
 	if _, err := exec.LookPath("ipfs"); err != nil {
 		t.Skip(err)
 	}
-	k := &kubo{t: t, lab: hosts, dir: t.TempDir()}
+	k := &kubo{t: t, lab: hosts, host: host, dir: t.TempDir()}
 	require.NoError(t, k.spawn("init", "--empty-repo").Wait(), k.output())
 	file := filepath.Join(k.dir, "repo", "config")
 	text, err := os.ReadFile(file)
@@ -52,7 +58,7 @@ func startKubo(t *testing.T, hosts *lab.Lab) *kubo {
 	text, err = json.Marshal(config)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(file, text, 0o600))
-	k.addr = fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", hosts.Addr(0), config["Identity"].(map[string]any)["PeerID"])
+	k.addr = fmt.Sprintf("/ip4/%s/tcp/4001/p2p/%s", hosts.Addr(host), config["Identity"].(map[string]any)["PeerID"])
 	k.start()
 	return k
 }
@@ -64,7 +70,7 @@ func (k *kubo) spawn(args ...string) *exec.Cmd {
 	cmd := exec.Command("ipfs", args...)
 	cmd.Env = []string{"IPFS_PATH=" + filepath.Join(k.dir, "repo"), "IPFS_TELEMETRY=off", "HOME=" + k.dir}
 	cmd.Stdout, cmd.Stderr = log, log
-	require.NoError(k.t, k.lab.Start(0, cmd))
+	require.NoError(k.t, k.lab.Start(k.host, cmd))
 	return cmd
 }
 

@@ -40,13 +40,24 @@ func newFaultNet(t *testing.T, hosts *lab.Lab) *faultNet {
 // start starts the node of a host and returns its name when it takes part.
 func (n *faultNet) start(t *testing.T, host int, bootstrap []string, flags ...string) (name string) {
 	t.Helper()
-	pn := &n.plan.Nodes[host]
-	c, err := n.l.spawnBy(func(cmd *exec.Cmd) error { return n.lab.Start(host, cmd) }, *pn, bootstrap, append(flags, "--profile", "wan")...)
+	return n.awaitReady(t, host, n.spawn(t, host, bootstrap, flags...))
+}
+
+func (n *faultNet) spawn(t *testing.T, host int, bootstrap []string, flags ...string) *child {
+	t.Helper()
+	onHost := func(cmd *exec.Cmd) error { return n.lab.Start(host, cmd) }
+	c, err := n.l.spawnBy(onHost, n.plan.Nodes[host], bootstrap, append(flags, "--profile", "wan")...)
 	require.NoError(t, err)
-	pn.ID, err = c.ready(n.within(time.Minute))
+	return c
+}
+
+func (n *faultNet) awaitReady(t *testing.T, host int, c *child) (name string) {
+	t.Helper()
+	id, err := c.ready(n.within(time.Minute))
 	require.NoError(t, err)
+	n.plan.Nodes[host].ID = id
 	require.NoError(t, n.l.save(n.plan))
-	return pn.Name
+	return c.name
 }
 
 // settings are the text of the config.toml of a host's node.

@@ -124,6 +124,17 @@ func (l *Lab) SetAddr(i int, addr netip.Addr) error {
 	})
 }
 
+// Roam moves host i, which is behind a NAT, to another network: it loses its own address, and its NAT gets the public address addr.
+func (l *Lab) Roam(i int, addr netip.Addr) error {
+	if err := l.SetAddr(i, addr); err != nil {
+		return err
+	}
+	return l.change(func() error {
+		h := l.hosts[i]
+		return h.segment.move(h, insideAddr(len(h.segment.hosts)+100))
+	})
+}
+
 // Start starts cmd on host i, and otherwise behaves like cmd.Start. The process is killed when this process dies. Close kills it
 // together with its descendants. The file system, including Unix sockets, is shared with the machine.
 func (l *Lab) Start(i int, cmd *exec.Cmd) error {
