@@ -128,6 +128,7 @@ const (
 	CodeUnknownJob           = "unknown-job"
 	CodeNotAllowed           = "not-allowed"
 	CodeJobCanceled          = "job-canceled"
+	CodeFunctionStuck        = "function-stuck"
 	CodeJobFailed            = "job-failed"
 	CodeJobRunning           = "job-running"
 	CodeNothingFound         = "nothing-found"
@@ -234,6 +235,8 @@ var explanations = [...]Explanation{
 	{CodeEventsRefused, ExitResource, 507, "this node sends no events while more than three quarters of state.max_memory are used, so that events cannot crowd out keys: raise the setting, or delete keys"},
 	{CodeForeignOrigin, ExitRefused, 403, "the request comes from a web page with a different origin"},
 	{CodeForgotten, 0, 0, "an authority removed (forgot) this node while it was offline, so other nodes ignore it: restart it, or grant it membership again"},
+	{CodeFunctionStuck, 0, 0, "a Go function, kind of search or query responder of an embedded node is still running after its " +
+		"time limit: make it return when its context ends, and restart the program"},
 	{CodeIdentityConflict, ExitConflict, 409, "another node is running with the same identity key; the one that started later stops writing"},
 	{CodeImportIncomplete, ExitCheck, 0, "the state of some owners in the export was not imported: the output gives the reason for each; the rest was imported"},
 	{CodeInboundBlocked, ExitCheck, 0, "peers cannot connect to this node because a firewall or NAT drops inbound connections: open or forward the port, or rely on relays and hole punching"},

@@ -39,6 +39,7 @@ func (n *Node) makeFeatures() {
 		voters.Feature(n.consensus),
 		replication.Feature(n.replica),
 		n.topics.Feature(),
+		{Report: n.reportCallbacks},
 		catalog.Feature(n.services),
 		join.Discovery(n.discovery, n.cfg.DataDir, n.log),
 		n.nat.Feature(n.info.Started),

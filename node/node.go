@@ -155,7 +155,7 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 			err = errors.Join(public(err), n.Close())
 		}
 	}()
-	if n.ownWork, err = ownWork(opts.Work, n.log); err != nil {
+	if n.ownWork, err = ownWork(opts.Work); err != nil {
 		return n, err
 	}
 	key, err := n.open(opts.API)
@@ -405,7 +405,8 @@ func (n *Node) makeDiscovery() error {
 }
 
 // Run joins the network and blocks until ctx is done. It then releases the node's work leases, notifies its peers that it is
-// leaving, and closes the node. After a normal shutdown it returns nil, once all of the node's goroutines have exited.
+// leaving, and closes the node. After a normal shutdown it returns nil, once all of the node's goroutines have exited. It
+// waits at most 5 s for a WorkFunc, a kind or a query.Responder that ignores its context.
 func (n *Node) Run(ctx context.Context) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the components must outlive ctx for a graceful leave
 	defer cancel()

@@ -20,7 +20,7 @@ func (n *Node) makeQueries() (err error) {
 	n.removal = removal.Service{Replica: n.replica, Topics: n.topics, Consensus: n.consensus, Keeps: n.cfg.State.Keep, Log: n.log}
 	_, maxPeers := n.cfg.connLimits()
 	n.queries, err = query.New(n.replica, query.Config{
-		KeepPeers: maxPeers,
+		KeepPeers: maxPeers, Logger: n.log,
 		Builtin: map[string]query.Responder{
 			removal.Query:     n.removal.Answer,
 			ringQuery:         n.answerRing,

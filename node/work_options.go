@@ -8,9 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"maps"
-	"runtime/debug"
 	"slices"
 	"time"
 
@@ -28,9 +26,11 @@ type WorkOptions struct {
 }
 
 // WorkFunc computes the cells of exec jobs. It needs Item, Range or both. They are called from up to Work.Threads
-// goroutines, and must return soon after ctx ends. An error or a panic fails the run, and all nodes can read its text.
+// goroutines, and must return soon after ctx ends. An error or a panic fails the run, and all nodes can read its text
+// and the stack of the panic. A call that is still running 5 s after ctx has ended is abandoned, and Health warns until it returns.
 type WorkFunc struct {
-	// Item returns the output for one item of a list, of at most nonce.MaxItemOutput bytes.
+	// Item returns the output for one item of a list, of at most nonce.MaxItemOutput bytes. The command prints the outputs
+	// without a separator, so end each with a newline.
 	Item func(ctx context.Context, item, payload string) (string, error)
 	// Range returns the results among the numbers of a cell. Each value is encoded as JSON.
 	Range func(ctx context.Context, cell nonce.Range, payload string) (map[uint64]any, error)
@@ -39,7 +39,7 @@ type WorkFunc struct {
 }
 
 // ownWork returns the kinds and programs that do not come from the configuration.
-func ownWork(o *WorkOptions, log *slog.Logger) (worker.Config, error) {
+func ownWork(o *WorkOptions) (worker.Config, error) {
 	cfg := worker.Config{Kinds: worker.DefaultKinds(), Programs: map[string]worker.Program{}}
 	cfg.Kinds[nonce.ExecKind{}.Name()] = nonce.ExecKind{}
 	if o == nil {
@@ -69,25 +69,11 @@ func ownWork(o *WorkOptions, log *slog.Logger) (worker.Config, error) {
 		case f.Timeout < 0 || f.Timeout > nonce.MaxRunTime:
 			return cfg, invalid("Funcs", name, "needs a Timeout from 0 to 24h")
 		}
-		cfg.Programs[name] = f.program(log.With("program", name))
+		cfg.Programs[name] = worker.Program{
+			Run: f.call, Timeout: cmp.Or(f.Timeout, programTimeout), ListsOnly: f.Range == nil, RangesOnly: f.Item == nil,
+		}
 	}
 	return cfg, nil
-}
-
-// program recovers from panics, because an item that causes one would otherwise end one worker after the other.
-func (f WorkFunc) program(log *slog.Logger) worker.Program {
-	return worker.Program{
-		Timeout: cmp.Or(f.Timeout, programTimeout), ListsOnly: f.Range == nil, RangesOnly: f.Item == nil,
-		Run: func(ctx context.Context, request []byte) (_ []byte, err error) {
-			defer func() {
-				if cause := recover(); cause != nil {
-					log.Error("the function of a job panicked", "cause", cause, "stack", string(debug.Stack()))
-					err = fmt.Errorf("the function panicked: %v", cause)
-				}
-			}()
-			return f.call(ctx, request)
-		},
-	}
 }
 
 // call translates the request and the output of a program.

@@ -141,7 +141,8 @@ type Result struct {
 	Value string
 }
 
-// Kind is a type of work.
+// Kind is a type of work. A worker pool recovers from panics in the methods of a Kind and its Problems, and abandons a call
+// that takes over 30 s and 100 times as long as Problem.Rate promises.
 type Kind interface {
 	// Name returns the name used in Job.Kind.
 	Name() string
@@ -160,7 +161,7 @@ type Problem interface {
 	// Verify returns the hash for one nonce and whether it is a hit. It must accept any nonce.
 	Verify(nonce uint64) (hash Hash, ok bool)
 	// Rate returns the assumed number of nonces that one thread tries per second. It is an estimate, used to size cells and calls of
-	// Scan.
+	// Scan. A worker pool may read it only once.
 	Rate() float64
 }
 

@@ -18,6 +18,7 @@ const (
 	Full      Cause = "full"       // it has no room for more results or finished cells
 	NoProgram Cause = "no-program" // its configuration does not list the program of an exec job
 	NoKind    Cause = "no-kind"    // it lacks the job's kind
+	Faulty    Cause = "faulty"     // the job's Go function or kind hangs or panics on it
 )
 
 // Causes that a Board derives.

@@ -112,7 +112,7 @@ func TestOwnKindsAndFunctions(t *testing.T) {
 	stock.awaitWork("show search", "no job")
 
 	stock.work("submit --program initial --input - --payload . --attempts 1 --repeat-slow --name list", "ann\n\nbob\n")
-	stock.awaitWork("results list", `a\.b\..*the function panicked`)
+	stock.awaitWork("results list", `a\.b\..*the function panicked at work_embedded_test.go:.*TestOwnKindsAndFunctions`)
 	stock.work("submit --program initial --range 0:1 --name range", "")
 	stock.awaitWork("show range", "not configured on 2 workers")
 

@@ -142,8 +142,11 @@ func stderrLines(stderr string) (lines []string) {
 	return lines
 }
 
-// runError returns the error of a job with the last line of its standard error.
+// runError returns the error of a job with the last line of its standard error, unless that is the stack of a panic.
 func runError(e *api.JobExec) string {
+	if strings.HasPrefix(e.Error, "the function panicked") {
+		return plain(e.Error)
+	}
 	if lines := stderrLines(e.Stderr); len(lines) > 0 {
 		return plain(e.Error) + ": " + lines[len(lines)-1]
 	}

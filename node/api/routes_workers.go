@@ -175,6 +175,9 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	case nonce.NoKind:
 		w.Detail = fmt.Sprintf("the kind %q is missing on %s", p.Kind, who)
 		w.Hint = "start a worker that has it in node.Options.Work"
+	case nonce.Faulty:
+		w.Detail = "the job's Go function or kind hangs or panics on " + who
+		w.Hint = "see 'p2pnode health' and the log of a worker; fix the code, and restart the worker"
 	case nonce.Backoff:
 		w.Detail, w.Hint = "it pauses before the next attempt, because "+cmp.Or(p.Exec.Error, "runs have failed"), "see p2pnode work show "+p.ID.String()
 	case nonce.TooFewWorkers:

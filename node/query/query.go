@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/internal/callback"
 	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 
@@ -87,7 +89,8 @@ type Request struct {
 }
 
 // Responder answers a query with at most MaxPayload bytes. It is called concurrently and must return when ctx ends, which happens at the
-// asker's timeout. The text of an error is sent to the asker.
+// asker's timeout. The text of an error or a panic is sent to the asker. A call that is still running 5 s after ctx has ended is
+// abandoned. While 32 such calls of a responder are running, its askers get the reason Busy.
 //
 // With authorities only members that are not read-only can ask. In an open network anybody can, so a responder that does something
 // costly or sensitive should check Request.From and return ErrDenied.
@@ -100,6 +103,8 @@ type Config struct {
 	// KeepPeers is the number of connected peers up to which a connection that was opened for a query stays open for the next one.
 	// Closing it later is left to the host's connection management. Above that number it is closed after the exchange.
 	KeepPeers int
+	// Logger receives the stacks of responders that panic, and reports of abandoned calls. If it is nil, nothing is logged.
+	Logger *slog.Logger
 }
 
 // Counters count events since the start. The maps are keyed by Reason, with "" for an answer.
@@ -117,7 +122,8 @@ type Service struct {
 	keepPeers int
 	dials     chan struct{} // semaphore of maxDials
 
-	running sync.WaitGroup // responders
+	running   sync.WaitGroup // responders
+	callbacks *callback.Runner
 
 	mu         sync.Mutex
 	stopped    bool
@@ -132,7 +138,7 @@ func New(r *replica.Replica, cfg Config) (*Service, error) {
 	limiters := cache.New[peer.ID, *rate.Limiter](maxLimiters)
 	s := &Service{
 		replica: r, host: r.Host(), protocol: protocolOf(r.Network()), keepPeers: cfg.KeepPeers, dials: make(chan struct{}, maxDials),
-		responders: map[string]Responder{Ping: pong}, calls: map[callKey]*call{}, limiters: limiters,
+		responders: map[string]Responder{Ping: pong}, calls: map[callKey]*call{}, limiters: limiters, callbacks: callback.NewRunner(cfg.Logger),
 		counters: Counters{Outcomes: map[Reason]uint64{}, Served: map[Reason]uint64{}},
 	}
 	for name, f := range cfg.Builtin {
@@ -147,7 +153,8 @@ func New(r *replica.Replica, cfg Config) (*Service, error) {
 
 func pong(context.Context, Request) ([]byte, error) { return []byte("pong"), nil }
 
-// Run waits until ctx ends. It then cancels the responders that are running and waits for them. Later requests get the reason Busy.
+// Run waits until ctx ends. It then cancels the responders that are running and waits up to 5 s for them. Later requests get
+// the reason Busy.
 func (s *Service) Run(ctx context.Context) {
 	<-ctx.Done()
 	s.mu.Lock()
@@ -186,6 +193,10 @@ func (s *Service) Respond(name string, f Responder) (stop func(), err error) {
 		delete(s.responders, name)
 	}), nil
 }
+
+// Abandoned returns how many calls are still running although the service has stopped waiting for them. The keys are
+// "responder NAME".
+func (s *Service) Abandoned() map[string]int { return s.callbacks.Abandoned() }
 
 // Counters returns a copy of the counters.
 func (s *Service) Counters() Counters {

@@ -18,6 +18,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/callback"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
@@ -242,4 +244,27 @@ func TestCheckRefusesInputOverALimit(t *testing.T) {
 	require.ErrorIs(t, Check("a", nil, Options{Timeout: MaxTimeout + 1}), ErrInvalid)
 	require.ErrorIs(t, Check("a", nil, Options{Timeout: -1}), ErrInvalid)
 	require.ErrorAs(t, Check("A", nil, Options{}), new(*gossipstate.NameError))
+}
+
+func TestResponderThatHangsOrPanicsHarmsOnlyItsQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, release := newCluster(t, 1, 0, Config{}), make(chan struct{})
+		defer close(release)
+		n := c.nodes[0]
+		c.respond(0, "stuck", func(context.Context, Request) ([]byte, error) { <-release; return nil, nil })
+		c.respond(0, "panics", func(context.Context, Request) ([]byte, error) { panic("a bug") })
+		ask := func(name string) Answer {
+			a, _ := n.Ask(t.Context(), n.id, name, nil)
+			return a
+		}
+		for range callback.MaxAbandoned {
+			require.Equal(t, Timeout, ask("stuck").Reason)
+			time.Sleep(callback.Grace + time.Second)
+		}
+		require.Equal(t, map[string]int{"responder stuck": callback.MaxAbandoned}, n.Abandoned())
+		require.Equal(t, Busy, ask("stuck").Reason)
+		require.Regexp(t, `panicked at query_test.go:\d+: a bug`, ask("panics").Detail)
+		require.Equal(t, "pong", string(ask(Ping).Payload))
+		n.running.Wait() // as Run does
+	})
 }

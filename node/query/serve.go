@@ -12,6 +12,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/time/rate"
+
+	"github.com/p2pnode/p2pnode/internal/callback"
 )
 
 // Limits of a target. All are guesses.
@@ -32,8 +34,8 @@ type callKey struct {
 	id   uint64
 }
 
-// call is one run of a responder. It stays in Service.calls until the responder has returned and either the result was handed out or the
-// asker's timeout has passed.
+// call is one run of a responder. It stays in Service.calls until the responder has returned or was abandoned, and either the result
+// was handed out or the asker's timeout has passed.
 type call struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when result is set
@@ -119,7 +121,9 @@ func (s *Service) start(key callKey, req request) (*call, response) {
 	c := &call{cancel: cancel, done: make(chan struct{})}
 	s.calls[key] = c
 	s.running.Go(func() {
-		c.result = responseOf(f(ctx, Request{ID: req.id, From: key.from, Name: req.name, Payload: req.payload}))
+		c.result = responseOf(callback.Call(ctx, s.callbacks, "responder "+req.name, func() ([]byte, error) {
+			return f(ctx, Request{ID: req.id, From: key.from, Name: req.name, Payload: req.payload})
+		}))
 		s.count(s.counters.Served, c.result.status)
 		close(c.done)
 		<-ctx.Done()
@@ -172,7 +176,7 @@ func responseOf(answer []byte, err error) response {
 	switch {
 	case errors.Is(err, ErrDenied):
 		return refusal(Denied, err.Error())
-	case errors.Is(err, ErrBusy):
+	case errors.Is(err, ErrBusy), errors.Is(err, callback.ErrTooMany):
 		return refusal(Busy, err.Error())
 	case err != nil:
 		return refusal(Failed, err.Error())

@@ -286,7 +286,7 @@ func TestQueuedItemsDoNotWaitBehindASlowOne(t *testing.T) {
 		b := newBatch(true, 60, nonce.Program{})
 		a := newNetwork().startAll(t, 2, b.worker(func(cell int) bool {
 			if cell == 20 {
-				time.Sleep(time.Minute)
+				<-t.Context().Done()
 			}
 			return false
 		}))[0]

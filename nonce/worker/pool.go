@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/p2pnode/p2pnode/internal/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -25,6 +26,9 @@ type Pool struct {
 	log     *slog.Logger
 	total   meter
 	scanner *scanner
+
+	callbacks *callback.Runner   // calls the programs and kinds
+	stopKinds context.CancelFunc // ends the wait for calls of kinds
 
 	started  atomic.Bool
 	stopped  chan struct{} // closed when Run has ended
@@ -73,8 +77,11 @@ func New(cfg Config, state State) (*Pool, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	callbacks := callback.NewRunner(cfg.Logger)
+	life, stopKinds := context.WithCancel(context.Background())
+	cfg.Kinds = guardKinds(life, callbacks, cfg.Kinds)
 	p := &Pool{
-		cfg: cfg, state: state, log: cfg.Logger,
+		cfg: cfg, state: state, log: cfg.Logger, callbacks: callbacks, stopKinds: stopKinds,
 		stopped: make(chan struct{}),
 		calls:   make(chan call),
 		hints:   make(chan struct{}, 1),
@@ -87,14 +94,15 @@ func New(cfg Config, state State) (*Pool, error) {
 	return p, nil
 }
 
-// Run works until ctx ends, and returns nil once all goroutines of the pool have ended. It may be called only once. Call Release before
-// ending ctx; otherwise other workers take over this node's leases only after they declare it dead.
+// Run works until ctx ends, and returns nil once all goroutines of the pool have ended, except for Abandoned calls. It may be called
+// only once. Call Release before ending ctx; otherwise other workers take over this node's leases only after they declare it dead.
 func (p *Pool) Run(ctx context.Context) error {
 	if p.started.Swap(true) {
 		return errors.New("worker: Run was called twice")
 	}
 	defer close(p.stopped)
 	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(ctx, p.stopKinds)
 	l := newLoop(p)
 	wg := &l.staff.running
 	defer wg.Wait()
@@ -402,6 +410,10 @@ func (p *Pool) Release(ctx context.Context) error {
 
 // Rate returns the nonces per second that this node tried over the last 10 s.
 func (p *Pool) Rate() float64 { return p.total.rate(time.Now()) }
+
+// Abandoned returns how many calls are still running although the pool has stopped waiting for them. The keys are
+// "function NAME" for a Program and "kind NAME" for a kind.
+func (p *Pool) Abandoned() map[string]int { return p.callbacks.Abandoned() }
 
 // Counters returns the current counters.
 func (p *Pool) Counters() Counters {

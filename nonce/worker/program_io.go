@@ -25,7 +25,10 @@ type Program struct {
 
 	// Run processes one cell. The request is a line of JSON, and the output is a line of JSON for each result, at most MaxOutput bytes
 	// in all. Run is called from up to Config.Threads goroutines, and must return soon after ctx ends: when the time is up, or when this
-	// node no longer holds the cell. The text of an error is published to all nodes. Required.
+	// node no longer holds the cell. The text of an error, and the stack of a panic, are published to all nodes. Required.
+	//
+	// A call that is still running 5 s after ctx has ended is abandoned, and no longer counts towards Config.Threads. While 32
+	// such calls are running, this node declines the program's jobs.
 	//
 	// In a job with a list, the request has the field "item", and the output is any data of up to nonce.MaxItemOutput bytes.
 	Run func(ctx context.Context, request []byte) (output []byte, err error)

@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/internal/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -54,6 +56,7 @@ type execution struct {
 	job      nonce.JobID
 	cell     nonce.Cell
 	program  Program
+	name     string // see callbackName
 	request  []byte
 	revision uint64 // of the lease that first included the cell
 	weight   float64
@@ -77,7 +80,7 @@ func (l *loop) execute(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case r := <-l.runs.starts:
-			r.execute(ctx)
+			r.execute(ctx, l.callbacks)
 			if ctx.Err() != nil {
 				return // an interrupted run has not failed
 			}
@@ -89,7 +92,10 @@ func (l *loop) execute(ctx context.Context) {
 	}
 }
 
-func (r *execution) execute(ctx context.Context) {
+// callbackName returns the key of a program in Pool.Abandoned.
+func callbackName(p nonce.Program) string { return "function " + p.Name }
+
+func (r *execution) execute(ctx context.Context, callbacks *callback.Runner) {
 	ctx, cancel := context.WithTimeout(ctx, r.program.Timeout)
 	watched := make(chan struct{})
 	go func() {
@@ -101,22 +107,31 @@ func (r *execution) execute(ctx context.Context) {
 		}
 	}()
 	began := time.Now()
-	output, err := r.program.Run(ctx, r.request)
+	output, err := callback.Call(ctx, callbacks, r.name, func() ([]byte, error) { return r.program.Run(ctx, r.request) })
 	switch r.took = time.Since(began); {
+	case ctx.Err() == context.DeadlineExceeded: // even without an error, the output may be incomplete
+		r.err = timeoutError(r.program.Timeout, err)
 	case err == nil && r.list && len(output) > nonce.MaxItemOutput:
 		r.err = fmt.Errorf("the program wrote more than %d KiB to standard output", nonce.MaxItemOutput>>10)
 	case err == nil && r.list:
 		r.output = string(output)
 	case err == nil:
 		r.results, r.err = parseOutput(output, r.cell.Range)
-	case ctx.Err() == context.DeadlineExceeded:
-		r.err = fmt.Errorf("the program did not finish within %v: give each run less work, or raise the worker's timeout", r.program.Timeout)
-		r.err = &RunError{Err: r.err, Stderr: failureOf(err).Stderr, Stdout: failureOf(err).Stdout}
 	default:
 		r.err = err
 	}
 	cancel()
 	<-watched
+}
+
+// timeoutError returns the error of a run that has ended with err after its time was up.
+func timeoutError(timeout time.Duration, err error) error {
+	advice := "give each run less work, or raise the worker's timeout"
+	if errors.Is(err, callback.ErrAbandoned) {
+		advice = err.Error()
+	}
+	f := failureOf(err)
+	return &RunError{Err: fmt.Errorf("the program did not finish within %v: %s", timeout, advice), Stderr: f.Stderr, Stdout: f.Stdout}
 }
 
 // isProgram reports whether id is an exec job.
@@ -231,7 +246,7 @@ func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
 	def, _, _ := l.board.Job(id)
 	r := &execution{
 		job: id, cell: cell, program: program, request: encodeRequest(id, p, cell.Range, l.board.Items(id)), list: p.HasList(),
-		weight: float64(def.Weight()), charged: cmp.Or(o.usage.typical, time.Second), stop: make(chan struct{}),
+		name: callbackName(p), weight: float64(def.Weight()), charged: cmp.Or(o.usage.typical, time.Second), stop: make(chan struct{}),
 	}
 	l.runs.clock = max(l.runs.clock, o.usage.seconds) // a job saves up no time while it has nothing to run
 	o.usage.seconds = l.runs.clock + r.charged.Seconds()/r.weight
@@ -268,7 +283,7 @@ func (l *loop) startRuns(now time.Time) {
 	for r := l.nextRun(); r != nil && !now.Before(r.startAt); r = l.nextRun() {
 		l.runs.queued = slices.DeleteFunc(l.runs.queued, func(other *execution) bool { return other == r })
 		o := l.own[r.job]
-		if !l.isProgram(r.job) || l.crew > 1 && slices.Contains(l.board.Surrender(r.job, l.cfg.Self, l.cfg.Workers(), now), r.cell.Index) {
+		if !l.mayStart(r, now) {
 			l.drop(r.job, []uint64{r.cell.Index}, now)
 			continue
 		}
@@ -279,6 +294,14 @@ func (l *loop) startRuns(now time.Time) {
 			l.writeLease(r.job, o, r.cell.Borrowed && r.charged >= shortRun, now)
 		}
 	}
+}
+
+// mayStart reports whether a queued run is still this node's to do.
+func (l *loop) mayStart(r *execution, now time.Time) bool {
+	if !l.isProgram(r.job) || l.hasFaultyCode(r.job) {
+		return false
+	}
+	return l.crew <= 1 || !slices.Contains(l.board.Surrender(r.job, l.cfg.Self, l.cfg.Workers(), now), r.cell.Index)
 }
 
 // holds reports whether this node's lease still has the cell of r.
@@ -350,6 +373,10 @@ func failureOf(err error) (f nonce.Failure) {
 	}
 	if e, ok := errors.AsType[*RunError](err); ok {
 		f.ExitStatus, f.Stderr, f.Stdout = e.ExitStatus, e.Stderr, e.Stdout
+	}
+	if e, ok := errors.AsType[*callback.PanicError](err); ok {
+		top := e.Stack[:min(len(e.Stack), nonce.MaxStderr)] // a Failure would keep the end
+		f.Stderr = top[:strings.LastIndexByte(top, '\n')+1]
 	}
 	return f
 }

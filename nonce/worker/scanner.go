@@ -207,6 +207,10 @@ func (s *scanner) scan(ctx context.Context, t *task, r nonce.Range) {
 func (s *scanner) try(ctx context.Context, t *task, r nonce.Range) (shares []uint64) {
 	for r.Len() > 0 && !t.dropped.Load() {
 		hit, ok := t.problem.Scan(r)
+		if !ok && isFaulty(t.problem) {
+			t.dropped.Store(true) // r may not have been searched, so the cell must not count as done
+			break
+		}
 		tried := r.Len()
 		if ok {
 			tried = hit.Nonce - r.Start + 1

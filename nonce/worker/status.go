@@ -101,10 +101,20 @@ func (l *loop) declines(id nonce.JobID) nonce.Cause {
 		return nonce.Detached
 	case l.lacksProgram(id):
 		return nonce.NoProgram
+	case l.hasFaultyCode(id):
+		return nonce.Faulty
 	case o != nil && o.full, l.hasParked(id):
 		return nonce.Full
 	}
 	return ""
+}
+
+// hasFaultyCode reports whether the function or kind of a job can no longer be called for it.
+func (l *loop) hasFaultyCode(id nonce.JobID) bool {
+	if p, isExec := l.board.Program(id); isExec {
+		return l.callbacks.Refuses(callbackName(p))
+	}
+	return isFaulty(l.board.Problem(id)) || isFaulty(l.board.ShareProblem(id))
 }
 
 // answer publishes whether this node works on a running job, and releases its cells if it does not. Taking part needs an announcement

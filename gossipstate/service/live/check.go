@@ -87,7 +87,7 @@ func (s checkSet) stop() {
 func (c *check) runProbes(ctx context.Context, s *Services) {
 	var passes, failures int // in a row
 	for first := true; ; first = false {
-		failure := c.probe(ctx, s.cfg.RunCommand)
+		failure := c.probe(ctx, s.runCommand)
 		if ctx.Err() != nil {
 			return
 		}

@@ -138,3 +138,19 @@ func TestSeveralChecksSurviveRestarts(t *testing.T) {
 		awaitStatuses(t, b, "worker:healthy") // the other check has kept its status
 	})
 }
+
+func TestCommandThatIgnoresItsContextFailsTheCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		results := make(chan error)
+		defer close(results)
+		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{
+			AwaitSync: alone, Configured: []service.Definition{db},
+			RunCommand: func(context.Context, service.Definition) error { return <-results },
+		})
+		results <- nil
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, "db:healthy", statuses(a))
+		time.Sleep(time.Minute)
+		require.Equal(t, "db:failing", statuses(a))
+	})
+}

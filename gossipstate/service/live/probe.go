@@ -34,10 +34,8 @@ func (c *check) probe(ctx context.Context, runCommand func(context.Context, serv
 		err = probeHTTP(ctx, &c.Definition)
 	case c.CheckTCP != "":
 		err = probeTCP(ctx, c.CheckTCP)
-	case runCommand != nil:
-		err = runCommand(ctx, c.Definition)
 	default:
-		err = errors.New("this node cannot run commands")
+		err = runCommand(ctx, c.Definition)
 	}
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("timed out after %s", c.Timeout)
@@ -46,6 +44,13 @@ func (c *check) probe(ctx context.Context, runCommand func(context.Context, serv
 		return e.Err
 	}
 	return err
+}
+
+func (s *Services) runCommand(ctx context.Context, d service.Definition) error {
+	if s.cfg.RunCommand == nil {
+		return errors.New("this node cannot run commands")
+	}
+	return s.call(ctx, "check "+d.ID, func(ctx context.Context) error { return s.cfg.RunCommand(ctx, d) })
 }
 
 func probeTCP(ctx context.Context, addr string) error {

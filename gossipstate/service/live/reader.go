@@ -49,7 +49,7 @@ type changes struct {
 
 // run starts its watches only after the sync, so that the first catalog has everything that the sync brought.
 func (r *reader) run(ctx context.Context) error {
-	if err := r.s.cfg.AwaitSync(ctx); err != nil {
+	if err := r.s.call(ctx, "AwaitSync", r.s.cfg.AwaitSync); err != nil {
 		return err
 	}
 	if err := r.s.registry.resume(ctx); err != nil {

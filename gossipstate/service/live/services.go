@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/internal/callback"
 )
 
 // ErrNotSynced means that the catalog may lack instances, because this node has not received the network's state since it started,
@@ -32,6 +33,7 @@ type Config struct {
 	// Configured are the instances of the node's configuration: see Services.Configure.
 	Configured []service.Definition
 	// RunCommand runs the CheckCommand of a definition, concurrently for several. Its error is published. If it is nil, such checks fail.
+	// A panic fails the check too, and so does a call that is still running 5 s after the check's timeout, which is abandoned.
 	RunCommand func(context.Context, service.Definition) error
 	// AwaitSync is called once the replica is ready, and blocks until its state is complete enough to answer lookups. The default is
 	// Replica.AwaitSync, which needs a peer.
@@ -49,6 +51,8 @@ type Services struct {
 	topic   *replica.Topic
 	members *replica.Topic
 	sealer  sealer
+
+	callbacks *callback.Runner // calls RunCommand and AwaitSync
 
 	registry registry // writes this node's keys
 	reader   reader   // reads all nodes' keys
@@ -83,6 +87,7 @@ func New(r *replica.Replica, cfg Config) (*Services, error) {
 		cfg.AwaitSync = r.AwaitSync
 	}
 	s := &Services{cfg: cfg, replica: r, topic: topic, synced: make(chan struct{}), stopped: make(chan struct{})}
+	s.callbacks = callback.NewRunner(cfg.Logger)
 	if s.members, err = r.Topic(gossipstate.Members); err != nil {
 		return nil, err
 	}
@@ -106,6 +111,12 @@ func (s *Services) Run(ctx context.Context) error {
 	if ctx.Err() != nil || errors.Is(err, replica.ErrStopped) {
 		return nil
 	}
+	return err
+}
+
+// call runs a function of the Config.
+func (s *Services) call(ctx context.Context, name string, f func(context.Context) error) error {
+	_, err := callback.Call(ctx, s.callbacks, name, func() (any, error) { return nil, f(ctx) })
 	return err
 }
 
