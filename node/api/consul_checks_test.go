@@ -3,6 +3,7 @@ package api_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -88,4 +89,48 @@ func TestConsulIndexesSuitLua(t *testing.T) {
 			require.Less(t, index, uint64(1e14))
 		}
 	}
+}
+
+func TestConsulAcceptsTheChecksOfNomad(t *testing.T) {
+	const passing, check = "GET health/service/web?passing", `PUT agent/check/register {"ServiceID": "_nomad-task-8d-web", "TTL": "1h", `
+	serveConsul(t, "127.0.0.1:0").expect(t, "",
+		registerAt+`"Name": "web", "ID": "_nomad-task-8d-web"}`, "200", passing, someInstance,
+		check+`"ID": "_nomad-check-29e2", "Name": "service: \"web\" check"}`, "200", passing, noInstance,
+		"PUT agent/check/pass/_nomad-check-29e2", "200", passing, someInstance,
+		check+`"Name": "Web is up"}`, "200", passing, noInstance,
+		"GET agent/checks", `200 .*"CheckID":"Web is up"`,
+		"PUT agent/check/pass/Web%20is%20up", "200", passing, someInstance)
+}
+
+func TestConsulInstanceDoesNotPassWithoutARefusedCheck(t *testing.T) {
+	const passing, check = "GET health/service/web?passing", `PUT agent/check/register {"ServiceID": "web", `
+	c := serveConsul(t, "127.0.0.1:0")
+	c.expect(t, "", registerAt+`"Name": "other", "Check": {"ID": "taken", "TTL": "1h"}}`, "200", registerAt+`"Name": "web"}`, "200")
+	for fields, id := range map[string]string{
+		`"ID": "c", "GRPC": "127.0.0.1:1"}`:                        "c",
+		`"ID": "c", "Args": ["true"]}`:                             "c",
+		`"ID": "c", "HTTP": "http://127.0.0.1/", "Method": "PUT"}`: "c",
+		`"ID": "c", "HTTP": "ftp://user:secret@127.0.0.1/"}`:       "c",
+		`"ID": "_service_maintenance:web", "TTL": "1h"}`:           "service:web:refused",
+		`"ID": "taken", "TTL": "1h"}`:                              "service:web:refused",
+		`"TTL": "1h"}`:                                             "service:web:refused",
+	} {
+		c.expect(t, "",
+			check+fields, `400 .*critical until the check "`+id+`"`, passing, noInstance,
+			"GET health/checks/web", `200 .*"Output":"the check was refused: [^@]*$`,
+			"PUT agent/check/pass/"+id, "500 .*refused",
+			registerAt+`"Name": "web", "Tags": ["new"]}`, "200", passing, noInstance,
+			"PUT agent/check/deregister/"+id, "200", passing, someInstance)
+	}
+	c.expect(t, "",
+		check+`"ID": "c", "GRPC": "127.0.0.1:1"}`, "400", passing, noInstance,
+		check+`"ID": "c", "TTL": "1h", "Status": "passing"}`, "200", passing, someInstance,
+		`PUT agent/check/register {"ServiceID": "none", "ID": "d", "GRPC": "127.0.0.1:1"}`, "400 [^;]*; a check is [^;]*$")
+
+	const passes = `{"TTL": "1h", "Status": "passing"}`
+	c.expect(t, "",
+		registerAt+`"Name": "full", "Checks": [`+strings.Repeat(passes+",", 15)+passes+"]}", "200",
+		"GET health/service/full?passing", someInstance,
+		`PUT agent/check/register {"ServiceID": "full", "ID": "e", "TTL": "1h"}`, "400 .*maintenance",
+		"GET health/service/full?passing", noInstance)
 }

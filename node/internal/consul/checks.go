@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -81,27 +82,30 @@ func (h *Handler) registerCheck(r *http.Request, _ query) error {
 		return err
 	}
 	c, err := parseAddedCheck(body)
-	if err != nil {
-		return refuse(http.StatusBadRequest, "%v", err)
-	}
 	ref := checkRef{nativeID(c.serviceID), nativeID(c.id)}
-	if err := h.checkIDIsFree(r.Context(), c, ref.instance); err != nil {
+	if err := cmp.Or(err, h.checkIDIsFree(r.Context(), c, ref.instance)); err != nil {
+		return h.failInstead(r, c, err)
+	}
+	switch err := h.putCheck(r, ref, c); {
+	case errors.Is(err, live.ErrNotRegistered):
+		return refuse(http.StatusInternalServerError,
+			"ServiceID %.300q does not exist: register it first", c.serviceID)
+	case errors.As(err, new(*service.FieldError)):
+		return h.failInstead(r, c, err)
+	case err != nil, c.status == "":
 		return err
 	}
-	err = h.editChecks(r, ref.instance, func(d service.Definition) service.Definition {
+	return h.renew(r, ref, c.status, "")
+}
+
+// putCheck adds c to an instance, or replaces the check that has its ID.
+func (h *Handler) putCheck(r *http.Request, ref checkRef, c checkSpec) error {
+	return h.editChecks(r, ref.instance, func(d service.Definition) service.Definition {
 		if checksIn(&service.Entry{ID: d.ID, Meta: d.Meta})[0].id == c.id {
 			d = withoutCheck(d, "")
 		}
 		return withCheck(d, ref.name, c.Definition)
 	})
-	switch {
-	case errors.Is(err, live.ErrNotRegistered):
-		return refuse(http.StatusInternalServerError,
-			"ServiceID %.300q does not exist: register it first", c.serviceID)
-	case err != nil, c.status == "":
-		return err
-	}
-	return h.renew(r, ref, c.status, "")
 }
 
 // deregisterCheck succeeds for an unknown check, as deregister does for an unknown instance.
@@ -171,6 +175,9 @@ func isState(state string) bool { return state == passing || state == warning ||
 func (h *Handler) renew(r *http.Request, ref checkRef, state, output string) error {
 	if err := h.permitInstance(r, ref.instance); err != nil {
 		return err
+	}
+	if e, _ := h.cfg.Registry.Own(r.Context(), ref.instance); e.Checks[ref.name].Meta[metaRefused] != "" {
+		return fmt.Errorf("%w: %s", live.ErrNoTTL, e.Checks[ref.name].Meta[metaRefused])
 	}
 	var failure error
 	if state != passing {

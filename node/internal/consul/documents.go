@@ -3,6 +3,7 @@
 package consul
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -144,7 +145,7 @@ func (v view) checksOf(in *service.Instance) (all []check) {
 			c.Type = "script"
 		}
 		if own.Failing {
-			c.Status = critical
+			c.Status, c.Output = critical, cmp.Or(own.Meta[metaRefused], own.Output)
 		}
 		all = append(all, c)
 	}

@@ -25,14 +25,18 @@ const (
 	// These belong to a check. Those of the check with the name "" are in the metadata of its instance.
 	metaCheckID         = reservedMeta + "check-id" // if it is not the default
 	metaDeregisterAfter = reservedMeta + "deregister-after"
-	metaAdded           = reservedMeta + "added" // the check was registered by itself
+	metaAdded           = reservedMeta + "added"   // the check was registered by itself
+	metaRefused         = reservedMeta + "refused" // why the check was refused, in its placeholder
 )
 
 const defaultCheckPrefix = "service:"
 
 var (
-	plainID  = regexp.MustCompile(`^[\w.:/@+=,\[\]-]{1,255}$`)
-	notLabel = regexp.MustCompile(`[^a-z0-9]+`)
+	plainID     = regexp.MustCompile(`^[\w.:/@+=,\[\]-]{1,255}$`)
+	printableID = regexp.MustCompile(`^[^\pC\p{Zl}\p{Zp}]{1,255}$`)
+	// reservedCheckID matches the checks that describe a node or maintenance.
+	reservedCheckID = regexp.MustCompile(`^(` + livenessID + `$|_node_maintenance|_service_maintenance)`)
+	notLabel        = regexp.MustCompile(`[^a-z0-9]+`)
 )
 
 // isID reports whether id needs no quotes in a template, and is the same after a URL's path is cleaned.
@@ -104,8 +108,10 @@ func checksIn(e *service.Entry) (all []namedCheck) {
 	return all
 }
 
-// isCheckID reports whether a check may have id, which must not pass for one of those that describe a node or maintenance.
-func isCheckID(id string) bool { return isID(id) && id != livenessID && !strings.HasPrefix(id, "_") }
+// isCheckID reports whether a check may have id. It is often the check's name, so it may have spaces and quotes.
+func isCheckID(id string) bool {
+	return printableID.MatchString(id) && !reservedCheckID.MatchString(id)
+}
 
 // metaOf returns the metadata that the instance's application has set.
 func metaOf(e *service.Entry) map[string]string {

@@ -20,19 +20,19 @@ import (
 type object map[string]json.RawMessage
 
 // read decodes the fields into the pointers of into, whose keys are in lower case. A nil pointer ignores a field. An unlisted field
-// must be unset, as it is from clients that always send all fields.
-func (o object) read(into map[string]any) error {
+// must be unset, as it is from clients that always send all fields. read returns the first error, but decodes all other fields.
+func (o object) read(into map[string]any) (err error) {
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		switch target, listed := into[strings.ToLower(strings.ReplaceAll(name, "_", ""))]; {
 		case isUnset(o[name]):
 		case !listed:
-			return fmt.Errorf("the field %.100q is not supported", name)
+			err = cmp.Or(err, fmt.Errorf("the field %.100q is not supported", name))
 		case target == nil:
 		case json.Unmarshal(o[name], target) != nil:
-			return fmt.Errorf("the field %.100q has a value of the wrong type or form", name)
+			err = cmp.Or(err, fmt.Errorf("the field %.100q has a value of the wrong type or form", name))
 		}
 	}
-	return nil
+	return err
 }
 
 func isUnset(text json.RawMessage) bool {
@@ -209,8 +209,10 @@ func parseCheck(check object) (r checkSpec, err error) {
 func (r *checkSpec) storeID() error {
 	switch {
 	case r.id == "":
+	case reservedCheckID.MatchString(r.id):
+		return fmt.Errorf("the check ID %.100q is reserved", r.id)
 	case !isCheckID(r.id):
-		return cmp.Or(checkID(r.id), fmt.Errorf("the check ID %.100q is reserved", r.id))
+		return fmt.Errorf("the check ID %.100q must be at most 255 printable characters", r.id)
 	default:
 		r.Meta[metaCheckID] = r.id
 	}
