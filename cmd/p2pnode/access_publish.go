@@ -34,9 +34,12 @@ func (a *app) accessUnpublishCommand() *cobra.Command {
 func (a *app) changePublished(result string) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-			switch done, err := node.ChangeAccessOutcome(ctx, api.AccessChange{Do: c.Name(), Topic: args[0]}); {
-			case err != nil:
+			done, err := node.ChangeAccessOutcome(ctx, api.AccessChange{Do: c.Name(), Topic: args[0]})
+			if err != nil {
 				return err
+			}
+			a.warnOfWrongTopic(ctx, node, c.Name(), args[0], done.Changed)
+			switch {
 			case a.json:
 				return a.writeJSON(done)
 			case a.quiet:

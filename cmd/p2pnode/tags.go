@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -78,12 +79,27 @@ spaces. All names and values together take at most 512 bytes. The tags work, rel
 
 func (a *app) changeTags(ctx context.Context, change api.TagChange) error {
 	return a.ask(ctx, func(ctx context.Context, node *api.Client) error {
+		if len(change.Delete) > 0 {
+			a.warnOfAbsentTags(ctx, node, change.Delete)
+		}
 		tags, err := node.SetTags(ctx, change)
 		if err != nil || a.quiet && !a.json {
 			return err
 		}
 		return a.showTags(tags)
 	})
+}
+
+func (a *app) warnOfAbsentTags(ctx context.Context, node *api.Client, names []string) {
+	tags, err := node.Tags(ctx)
+	if err != nil {
+		return // the change that follows reports it
+	}
+	for _, name := range names {
+		if _, present := tags.Current[name]; !present {
+			a.warn(fmt.Sprintf("this node has no tag %q", name), "")
+		}
+	}
 }
 
 func (a *app) showTags(tags api.NodeTags) error {
