@@ -2,6 +2,7 @@ package gossipstate
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 )
 
@@ -54,6 +55,15 @@ const (
 	// clock, or Old arrived after New, which has a higher clock. New may be a tombstone. The event does not change what readers see.
 	EventLost
 )
+
+// String returns "put", "delete" or "lost".
+func (k EventKind) String() string {
+	names := [...]string{EventPut: "put", EventDelete: "delete", EventLost: "lost"}
+	if k < EventPut || int(k) >= len(names) {
+		return fmt.Sprintf("EventKind(%d)", uint8(k))
+	}
+	return names[k]
+}
 
 // Event is one change as a reader of the topic sees it: in the merged view for a shared key, or in the owner's entry for an owned key.
 type Event struct {

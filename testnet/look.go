@@ -41,6 +41,38 @@ func (l layout) look(ctx context.Context, n *Node) error {
 	return nil
 }
 
+// census counts the live members that one node sees: those of the testnet, and those that have joined from outside.
+type census struct{ own, others int }
+
+// takeCensus asks the nodes that are up. One that does not answer counts no members.
+func takeCensus(ctx context.Context, nodes []Node) map[string]census {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	all := map[string]census{}
+	for _, n := range nodes {
+		if n.State != StateUp {
+			continue
+		}
+		if c, err := api.NewClient("unix:" + n.API); err == nil {
+			members, _ := c.Members(ctx, api.MemberFilter{Status: "alive"})
+			c.Close()
+			all[n.Name] = censusOf(members, nodes)
+		}
+	}
+	return all
+}
+
+func censusOf(members []api.Member, nodes []Node) (c census) {
+	for _, m := range members {
+		if slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == m.ID }) {
+			c.own++
+		} else {
+			c.others++
+		}
+	}
+	return c
+}
+
 // ready returns nil when the node takes part in its network.
 func (l layout) ready(ctx context.Context, n Node) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)

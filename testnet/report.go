@@ -23,6 +23,8 @@ type Report struct {
 	Took  time.Duration // time that Up took until all nodes agreed; otherwise 0
 
 	Faults Faults
+
+	census map[string]census // by the name of the node that was asked; a node may be missing
 }
 
 // WriteJSON writes one line of JSON per node. While faults are active, each line lists them.
@@ -62,10 +64,14 @@ func (r Report) WriteText(w io.Writer) error {
 				unless(n.State == StateKilled, n.PID), r.alive(n), r.agrees(n), shortDigest(n.digest()))
 		}
 	}
-	if err := t.Flush(); err != nil || r.Took == 0 {
-		return err
+	err := t.Flush()
+	switch {
+	case err != nil:
+	case r.Took > 0:
+		_, err = io.WriteString(w, r.next())
+	case slices.ContainsFunc(r.Nodes, func(n Node) bool { return r.census[n.Name].others > 0 }):
+		_, err = io.WriteString(w, "+N counts live members that have joined from outside the testnet\n")
 	}
-	_, err := io.WriteString(w, r.next())
 	return err
 }
 
@@ -122,6 +128,9 @@ func (n Node) contact() []string {
 }
 
 func (r Report) alive(n Node) string {
+	if c := r.census[n.Name]; c.others > 0 {
+		return fmt.Sprintf("%d/%d +%d", c.own, len(r.Nodes), c.others)
+	}
 	return unless(n.State != StateUp, fmt.Sprintf("%d/%d", n.MembersAlive, len(r.Nodes)))
 }
 

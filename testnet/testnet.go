@@ -92,7 +92,7 @@ func Status(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	nodes, err := l.survey(ctx, p)
-	return Report{Name: l.name, Nodes: nodes, Faults: l.faults(p)}, err
+	return Report{Name: l.name, Nodes: nodes, Faults: l.faults(p), census: takeCensus(ctx, nodes)}, err
 }
 
 // List is Status without the queries, so it does not wait for any node. Every node that has a process is in StateSilent.

@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) accessCommand() *cobra.Command {
-	return parent("access", "Manage the access list of a network with authorities",
+	return parent("access", "Manage the access list of a private network",
 		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
 		a.accessPublishCommand(), a.accessUnpublishCommand(), a.accessLogCommand(), a.accessLeaveCommand())
 }

@@ -43,7 +43,7 @@ func (s setting) parse(texts ...string) (any, error) {
 	text := texts[0]
 	switch {
 	case s.tag.Get("unit") == "MiB":
-		return input.Size(text, 1<<20)
+		return s.parseMiB(text)
 	case s.tag.Get("unit") == "B/s":
 		return input.Size(strings.TrimSuffix(text, "/s"), 1)
 	case s.key == "log.level":
@@ -64,6 +64,15 @@ func (s setting) parse(texts ...string) (any, error) {
 		return input.Float(text)
 	}
 	panic(fmt.Sprintf("no text form for a setting of type %v", s.typ))
+}
+
+// parseMiB refuses a size that would be rounded to 0, because a later error could no longer show what was written.
+func (s setting) parseMiB(text string) (int, error) {
+	n, err := input.Size(text, 1<<20)
+	if bytes, _ := input.Size(text, 1); err == nil && n == 0 && bytes > 0 {
+		return 0, fmt.Errorf("must be from %s MiB", s.tag.Get("range"))
+	}
+	return n, err
 }
 
 func parsePrefixes(texts []string) (string, error) {

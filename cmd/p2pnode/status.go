@@ -12,6 +12,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -93,9 +94,18 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	a.printf("%s  %s   up %s   %s   network %s (%s)\n\n", cell(s.Node.Name, 64), shortID(s.Node.ID),
 		span(seconds(s.Node.UptimeSeconds)), plain(s.Node.Version), plain(s.Network.Name), openness(len(s.Network.Authorities)))
 	line := func(name, format string, args ...any) { a.printf("%-13s  %s\n", name, fmt.Sprintf(format, args...)) }
-	if s.Members == (api.MemberCount{}) {
+	switch s.Node.Role {
+	case "":
+	case string(gossipstate.RoleReader):
+		line("role", "reader of published topics, not a member")
+	default:
+		line("role", "%s", plain(s.Node.Role))
+	}
+	switch {
+	case s.Node.Role == string(gossipstate.RoleReader): // a reader gets no member list
+	case s.Members == (api.MemberCount{}):
 		line("members", "none yet: this node has not published its own state")
-	} else {
+	default:
 		line("members", "%s", memberCount(s.Members))
 	}
 	if len(s.Network.Trust) > 0 {
@@ -192,12 +202,12 @@ func trust(all []api.Trust, alive int) string {
 	return strings.Join(parts, ", ")
 }
 
-// openness says of a network with so many authorities who may take part.
+// openness returns the glossary's term for a network with this many authorities.
 func openness(authorities int) string {
 	if authorities == 0 {
 		return "open"
 	}
-	return "authority"
+	return "private"
 }
 
 // memberCount names the statuses that occur; alive always.

@@ -19,12 +19,13 @@ node.tags = {role = "db"}
 state.max_memory = 1024
 `, text)
 	for assignment, want := range map[string]string{
-		"state.max_memory":     "must be KEY=VALUE",
-		"state.max_memry=1":    "state.max_memory",
-		"state.max_memory=a":   `--set state.max_memory="a"`,
-		"state.max_memory=1":   " MiB",
-		"max_memory=64":        `did you mean "state.max_memory"?`,
-		"network.name=another": "the testnet chooses this setting itself",
+		"state.max_memory":         "must be KEY=VALUE",
+		"state.max_memry=1":        "state.max_memory",
+		"state.max_memory=a":       `--set state.max_memory="a"`,
+		"network.reader_rate=100k": `"100k": must be from 1 to 1024 MiB`,
+		"state.max_memory=1":       " MiB",
+		"max_memory=64":            `did you mean "state.max_memory"?`,
+		"network.name=another":     "the testnet chooses this setting itself",
 	} {
 		_, err := testnetConfig([]string{assignment}, 0)
 		require.ErrorContains(t, err, want, assignment)

@@ -29,7 +29,9 @@ func run(ctx context.Context, listen string, peers ...string) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	work := &node.WorkOptions{Funcs: map[string]node.WorkFunc{"mersenne": {Range: mersenne}}}
-	n, err := node.Start(ctx, node.DefaultConfig(node.ProfileLocal), node.Options{Work: work})
+	cfg := node.DefaultConfig(node.ProfileLocal)
+	cfg.Work.Enabled = true // other profiles also need cfg.Work.Submitters, the peer IDs whose jobs to run
+	n, err := node.Start(ctx, cfg, node.Options{Work: work})
 	if err != nil {
 		return err
 	}

@@ -73,6 +73,15 @@ const (
 	Lagged
 )
 
+// String returns the name of the kind in lower case, such as "put".
+func (k EventKind) String() string {
+	names := [...]string{Put: "put", Deleted: "deleted", Lost: "lost", Synced: "synced", Lagged: "lagged"}
+	if k < Put || int(k) >= len(names) {
+		return fmt.Sprintf("EventKind(%d)", uint8(k))
+	}
+	return names[k]
+}
+
 // Cause is the reason for an Event.
 type Cause string
 

@@ -82,6 +82,13 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 		return nil, s.fail(err, "")
 	}
 	out := statusOfNode(st)
+	if len(st.Info.Authorities) > 0 {
+		access, err := s.node.Access(ctx)
+		if err != nil {
+			return nil, s.fail(err, "")
+		}
+		out.Node.Role = string(access.Role)
+	}
 	if st.Work.Running > 0 {
 		out.Work = s.runningJobs(ctx, st.Info.Topics)
 	}

@@ -129,6 +129,7 @@ type StatusNode struct {
 	Name          string  `json:"name"`
 	Version       string  `json:"version"`
 	UptimeSeconds float64 `json:"uptime_seconds"`
+	Role          string  `json:"role,omitempty" doc:"in a private network, once admitted: authority, member, read-only or reader"`
 }
 
 // Trust counts the live members whose configuration lists an authority.

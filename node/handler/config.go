@@ -62,7 +62,7 @@ type Config struct {
 	Command []string `toml:"command"`
 
 	// From lists up to 256 peer ids that may trigger the handler besides this node, or "*" for anybody. If it is empty, all members
-	// may in a network with authorities or in profile local, and only this node in any other.
+	// may in a private network or in profile local, and only this node in any other.
 	From []string `toml:"from"`
 
 	// Timeout is how long one run may take: 100ms to 24h, or 0 for 30s.

@@ -45,6 +45,11 @@ type transfer struct {
 	flow    policy.Flow
 	partial wire.Item // the copy of which parts are arriving
 	ended   bool
+	starved bool // this node has lacked CPU time during it, so its rate says nothing about the link
+}
+
+func (t *transfer) showsSlowLink() bool {
+	return !t.starved && t.flow.Duration() >= policy.TransferTurn/2 && t.flow.Rate() < slowLinkRate
 }
 
 // Flowed reports the progress of a transfer. The driver need not report one that ends within a fraction of a second. It must
@@ -52,7 +57,7 @@ type transfer struct {
 func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	h, t := s.h, &s.transfer
 	if t.ended {
-		t.flow, t.ended = policy.Flow{}, false
+		t.flow, t.ended, t.starved = policy.Flow{}, false, false
 	}
 	if sending {
 		h.uplink.Sent(topic, s.peer, flow.Bytes-t.flow.Bytes, flow.Last)
@@ -61,7 +66,8 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	if s.link != nil && sending {
 		s.link.sendsSlowly = flow.Slow() || (s.link.sendsSlowly && flow.Rate() < policy.SlowRate)
 	}
-	if s.link != nil && flow.Duration() >= policy.TransferTurn/2 && flow.Rate() < slowLinkRate {
+	t.starved = t.starved || h.Meter.ShortOfCPU(flow.Last) || h.Meter.Grace() > 0
+	if s.link != nil && t.showsSlowLink() {
 		s.link.slow = SlowLink{s.peer, sending, flow}
 	}
 	h.downloads = slices.DeleteFunc(h.downloads, func(d *Sync) bool { return !d.isSlowDownload(flow.Last) })

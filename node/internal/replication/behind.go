@@ -42,7 +42,7 @@ func SlowLinks(rep *replica.Replica) feature.Feature {
 			return fmt.Sprintf("%d kbit/s %s %s", l.Rate*8/1000, direction, feature.LabelOf(l.Peer, r.Members))
 		})
 		addWarning(r, feature.Warn("slow-link", "state moves slowly: "+rates,
-			"transfers will finish; give commands a longer --timeout, or hold fewer topics behind that link"), "links")
+			"the link is slow, or that peer lacks CPU time; transfers will finish, but give commands a longer --timeout"), "links")
 		return nil
 	}}
 }
