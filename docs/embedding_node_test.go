@@ -41,7 +41,8 @@ func joinNetwork(ctx context.Context, h host.Host, ps *pubsub.PubSub, seeds ...s
 		return err
 	}
 	defer overlay.Close()
-	return r.Run(ctx)
+	defer context.AfterFunc(ctx, func() { r.Close() })()
+	return r.Run(context.WithoutCancel(ctx))
 }
 
 // startSeed starts a node of the network, and returns it with a context for the test.

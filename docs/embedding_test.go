@@ -34,7 +34,7 @@ func replicate(ctx context.Context, h host.Host, ps *pubsub.PubSub) error {
 		return err
 	}
 	defer r.Close()
-	go r.Run(ctx)
+	go r.Run(context.WithoutCancel(ctx)) // until Close, which tells the others that this member leaves
 
 	topic, err := r.Topic("main")
 	if err != nil {

@@ -74,6 +74,7 @@ func (n *Node) report(ctx context.Context, health bool) (r feature.Report, err e
 			err = f.Report(ctx, &r)
 		}
 	}
+	n.nameGoFields(&r)
 	return r, err
 }
 

@@ -64,6 +64,7 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 			return []Check{stoppedCheck(err)}
 		}
 	}
+	n.nameGoFields(&r)
 	return publicChecks(r.Checks...)
 }
 

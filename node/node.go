@@ -91,6 +91,7 @@ type Node struct {
 
 	ownWork   worker.Config // the built-in kinds, and what Options.Work adds
 	newList   bool          // Options.NewList
+	embedded  bool          // the node was created by Start; see withGoNames
 	keySource io.Reader     // of a new identity
 
 	address    hostaddr.Chooser
@@ -131,9 +132,11 @@ type Node struct {
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
 
 	ready     chan struct{}
-	shutdown  func() error // ends the Run that Start began, and returns its result; nil without Start
+	started   atomic.Bool // set by Run, or by a Close that precedes Run
 	closeOnce sync.Once
-	closeErr  error
+	closing   chan struct{} // closed by Close to end Run
+	closed    chan struct{} // closed when the node holds nothing any more, and result is set
+	result    error         // of Close
 }
 
 // New locks the data directory, loads or creates the identity, opens the store and starts listening. The node does not join
@@ -187,6 +190,7 @@ func newNode(cfg Config, opts Options) *Node {
 	n := &Node{
 		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), keySource: cmp.Or(opts.keySource, rand.Reader),
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
+		closing: make(chan struct{}), closed: make(chan struct{}),
 	}
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
@@ -404,10 +408,21 @@ func (n *Node) makeDiscovery() error {
 	return nil
 }
 
-// Run joins the network and blocks until ctx is done. It then releases the node's work leases, notifies its peers that it is
-// leaving, and closes the node. After a normal shutdown it returns nil, once all of the node's goroutines have exited. It
-// waits at most 5 s for a WorkFunc, a kind or a query.Responder that ignores its context.
+// Run joins the network and blocks until ctx is done or Close is called. It then releases the node's work leases, notifies its
+// peers that it is leaving, and closes the node. After a normal shutdown it returns nil, once all of the node's goroutines have
+// exited. It waits at most 5 s for a WorkFunc, a kind or a query.Responder that ignores its context. A node runs only once: Run
+// returns replica.ErrStopped if Run or Close was called before.
 func (n *Node) Run(ctx context.Context) error {
+	if n.started.Swap(true) {
+		return replica.ErrStopped
+	}
+	return n.run(ctx)
+}
+
+func (n *Node) run(ctx context.Context) error {
+	defer close(n.closed)
+	ctx, beginLeave := context.WithCancel(ctx)
+	defer beginLeave()
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the components must outlive ctx for a graceful leave
 	defer cancel()
 	g, inner := errgroup.WithContext(inner)
@@ -420,10 +435,14 @@ func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		n.leave(inner)
+	case <-n.closing:
+		beginLeave()
+		n.leave(inner)
 	case <-inner.Done(): // a component failed
 	}
 	cancel()
-	return errors.Join(public(g.Wait()), n.close())
+	n.result = n.callerError(errors.Join(public(g.Wait()), n.close()))
+	return n.result
 }
 
 // awaitReady closes n.ready once the replica and the handlers run.
@@ -459,37 +478,39 @@ func (n *Node) leave(ctx context.Context) {
 // leaveTimeout leaves time to notify the peers after the features have prepared.
 const leaveTimeout = 2 * topics.ReleaseTimeout
 
-// Close releases everything that the node holds. A node from Start first leaves the network gracefully. A node from New needs Close only
-// if Run was not called, because Run closes it. Close is idempotent.
+// Close releases everything that the node holds. A running node first leaves the network gracefully, and Close then returns the result
+// of Run. Close is idempotent.
 func (n *Node) Close() error {
-	if n.shutdown != nil {
-		return n.shutdown()
-	}
-	return n.close()
+	n.closeOnce.Do(func() {
+		close(n.closing)
+		if !n.started.Swap(true) { // Run was never called
+			n.result = n.close()
+			close(n.closed)
+		}
+	})
+	<-n.closed
+	return n.result
 }
 
 func (n *Node) close() error {
-	n.closeOnce.Do(func() {
-		var errs []error
-		n.nameserver.Close()
-		if n.pubsub.Stop != nil {
-			n.pubsub.Stop()
-		}
-		if n.closeRelay != nil {
-			errs = append(errs, n.closeRelay())
-		}
-		if n.host != nil {
-			errs = append(errs, n.host.Close())
-		}
-		if n.store != nil {
-			errs = append(errs, n.store.Close())
-		}
-		if n.release != nil {
-			errs = append(errs, n.release())
-		}
-		n.closeErr = errors.Join(errs...)
-	})
-	return n.closeErr
+	var errs []error
+	n.nameserver.Close()
+	if n.pubsub.Stop != nil {
+		n.pubsub.Stop()
+	}
+	if n.closeRelay != nil {
+		errs = append(errs, n.closeRelay())
+	}
+	if n.host != nil {
+		errs = append(errs, n.host.Close())
+	}
+	if n.store != nil {
+		errs = append(errs, n.store.Close())
+	}
+	if n.release != nil {
+		errs = append(errs, n.release())
+	}
+	return errors.Join(errs...)
 }
 
 // Ready returns a channel that is closed once the node has published its own state and can serve reads and writes.

@@ -94,7 +94,7 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 		}
 	}
 	if len(programs) > 0 && !w.Enabled {
-		n.log.Warn("work.program and Go functions have no effect because work.enabled is false")
+		n.log.Warn("work.program and Go functions have no effect because work.enabled is false (Config.Work.Enabled in Go)")
 	}
 	return programs, nil
 }

@@ -31,6 +31,7 @@ func DefaultConfig(profile string) Config {
 // setting is one field of a Config.
 type setting struct {
 	key   string // as in config.toml: section.key
+	field string // as in Go: Section.Field
 	tag   reflect.StructTag
 	value reflect.Value
 }
@@ -39,9 +40,12 @@ type setting struct {
 func settingsOf(prefix string, section reflect.Value) (all []setting) {
 	for f, value := range section.Fields() {
 		if key := prefix + f.Tag.Get("toml"); value.Kind() == reflect.Struct {
-			all = append(all, settingsOf(key+".", value)...)
+			for _, s := range settingsOf(key+".", value) {
+				s.field = f.Name + "." + s.field
+				all = append(all, s)
+			}
 		} else if f.IsExported() && f.Tag.Get("toml") != "-" {
-			all = append(all, setting{key, f.Tag, value})
+			all = append(all, setting{key, f.Name, f.Tag, value})
 		}
 	}
 	return all

@@ -27,33 +27,27 @@ const (
 // Start creates a node as New does, runs it in the background, and returns once it is ready for reads and writes. ctx bounds only the
 // start. Call Close to leave the network and stop the node; do not call Run.
 //
-// If the node fails later, the error is logged, its operations return replica.ErrStopped, and Close returns the cause.
+// If the node fails later, the error is logged, its operations return replica.ErrStopped with the cause, and Close returns the
+// cause. The errors of Start, Join, Reload and Close, and the node's problems and checks, name settings by their Go fields.
 func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	n, err := New(cfg, opts)
 	if err != nil {
-		return nil, err
+		return nil, goError(err)
 	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan struct{})
-	var result error
-	n.shutdown = func() error {
-		stop()
-		<-done
-		return result
-	}
+	n.embedded = true
+	n.started.Store(true)
 	go func() {
-		defer close(done)
-		if result = n.Run(running); result != nil {
-			n.log.Error("the node has stopped", "error", result)
+		if err := n.run(context.WithoutCancel(ctx)); err != nil {
+			n.log.Error("the node has stopped", "error", err)
 		}
 	}()
 	select {
 	case <-n.Ready():
 		return n, nil
-	case <-done:
+	case <-n.closed:
 	case <-ctx.Done():
 	}
 	return nil, errors.Join(n.Close(), ctx.Err())
@@ -112,7 +106,7 @@ func (n *Node) Join(ctx context.Context, seeds ...string) error {
 	if len(errs) == 0 || slices.Contains(errs, nil) {
 		return nil
 	}
-	return errors.Join(append(errs, ctx.Err())...)
+	return goError(errors.Join(append(errs, ctx.Err())...))
 }
 
 // joinThrough connects to seed, and waits until it is a member and this node has synced.
@@ -148,6 +142,6 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 		return NewError(CodeWrongNetwork, nil, why, "correct the seed's address, or the network's name")
 	default:
 		return NewError(CodeTimeout, err, fmt.Sprintf("%s is reachable, but has not sent its state", seed.ID),
-			"if the network has authorities, list them in network.authorities and ask one to admit this node")
+			"if the network is private, list its authorities in network.authorities and ask one to admit this node")
 	}
 }

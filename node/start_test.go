@@ -126,3 +126,22 @@ func TestJoinNeedsOneGoodSeedAndExplainsBadOnes(t *testing.T) {
 	require.NoError(t, n.Join(ctx, slices.Concat([]string{impostor}, good.Addrs())...))
 	require.ErrorContains(t, n.Join(ctx, foreign.Addrs()...), `belongs to network "other"`)
 }
+
+func TestCloseOfANodeThatRunsAnnouncesItsDeparture(t *testing.T) {
+	ctx := deadline(t)
+	stays, err := Start(ctx, DefaultConfig(ProfileLocal), Options{})
+	require.NoError(t, err)
+	defer stays.Close()
+	n, err := New(DefaultConfig(ProfileLocal), Options{})
+	require.NoError(t, err)
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(ctx) }()
+	<-n.Ready()
+	require.NoError(t, n.Join(ctx, stays.Addrs()...))
+	require.NoError(t, n.Close())
+	require.NoError(t, <-ended)
+	require.ErrorIs(t, n.Run(ctx), replica.ErrStopped)
+	status, err := stays.Status(ctx)
+	require.NoError(t, err)
+	require.Equal(t, MemberCount{Alive: 1, Left: 1}, status.Members)
+}

@@ -175,7 +175,7 @@ type remoteTopic struct {
 }
 
 var (
-	errRemoteTooLarge = errors.New("it does not fit into this node's state.max_memory")
+	errRemoteTooLarge = errors.New("it does not fit into this node's state.max_memory (replica.Config.MaxMemory in Go)")
 	errRemoteBehind   = errors.New("its running holders are not current")
 )
 

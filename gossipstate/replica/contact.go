@@ -123,7 +123,7 @@ func (t *Reader) WatchContact(ctx context.Context) iter.Seq2[Contact, error] {
 			case <-t.handle.left:
 				err = t.checkJoined()
 			case <-t.r.idle:
-				err = ErrStopped
+				err = t.r.errStopped()
 			case <-ctx.Done():
 				err = ctx.Err()
 			}
@@ -159,7 +159,7 @@ func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
 		return fmt.Errorf("%w of topic %s, because a member owns more than its limits allow: "+
 			"delete keys, or give it the profile or the Config.LargeState of that member", errIncomplete, topic)
 	}
-	return fmt.Errorf("%w of topic %s, because its state.max_memory is full", errIncomplete, topic)
+	return fmt.Errorf("%w of topic %s, because its state.max_memory is full (replica.Config.MaxMemory in Go)", errIncomplete, topic)
 }
 
 // publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower, or nil.

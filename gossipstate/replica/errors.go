@@ -18,7 +18,7 @@ var (
 	ErrNotFound = gossipstate.ErrNotFound
 	// ErrReservedKey is returned for a write to the topic "members", which only the replica itself writes.
 	ErrReservedKey = errors.New("topic \"members\" is reserved: write to another topic")
-	// ErrStopped means that the replica is not running.
+	// ErrStopped means that the replica is not running. Test for it with errors.Is, because a failure of Run is wrapped with it.
 	ErrStopped = holder.ErrStopped
 	// ErrNotStored means that the Store could not write the state. The file system's error, such as syscall.ENOSPC, is wrapped too.
 	ErrNotStored = holder.ErrNotStored

@@ -203,7 +203,8 @@ const (
 )
 
 // Leave announces that this node is shutting down deliberately. It waits up to 5 s until three peers have the announcement, or all
-// connected peers if there are fewer. Run continues until Close is called.
+// connected peers if there are fewer. Run continues until Close is called, which makes the announcement itself if Leave
+// has not.
 func (r *Replica) Leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, policy.LeaveTimeout)
 	defer cancel()
@@ -216,6 +217,7 @@ func (r *Replica) Leave(ctx context.Context) error {
 	if err != nil || len(peers) == 0 {
 		return err
 	}
+	defer r.departed.Store(true)
 	told := make(chan struct{}, len(peers))
 	var g errgroup.Group
 	g.SetLimit(2 * policy.LeavePeers)

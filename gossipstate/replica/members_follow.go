@@ -118,7 +118,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-r.idle:
-			return ErrStopped
+			return r.errStopped()
 		}
 	}
 }

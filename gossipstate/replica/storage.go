@@ -83,7 +83,7 @@ func (r *Replica) flushStore(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-r.idle:
-		return ErrStopped
+		return r.errStopped()
 	}
 }
 

@@ -105,7 +105,7 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 			case <-t.handle.left:
 				err = t.checkJoined()
 			case <-t.r.idle:
-				err = ErrStopped
+				err = t.r.errStopped()
 			}
 		}
 		yield(Event{}, err)
@@ -310,7 +310,7 @@ func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error]
 				yield(Transition{}, ctx.Err())
 				return
 			case <-r.idle:
-				yield(Transition{}, ErrStopped)
+				yield(Transition{}, r.errStopped())
 				return
 			}
 			events, missed := f.take()

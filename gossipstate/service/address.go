@@ -11,7 +11,7 @@ import (
 func (e Entry) offeredBy(n *Node) Entry {
 	if e.Address == "" && len(n.Addrs) == 0 {
 		e.Failing = true
-		e.Output = "the node advertises no IP address; set network.address, or register the service with --address"
+		e.Output = "the node advertises no IP address; give the node or the instance an address"
 	}
 	return e
 }

@@ -130,7 +130,7 @@ func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
 		l.dropOutcome(id, now) // the cells of the retired worker run again
 	case !l.mayKeep(id):
 		l.log.Warn("no node has recorded the outcome of a finished job, and this node does not keep it: remove old jobs with 'work rm', "+
-			"or set state.keep", "job", id)
+			"or set state.keep (worker.Config.Keep in Go)", "job", id)
 		l.dropOutcome(id, now)
 	default:
 		d.sent, o.published = true, len(d.pages)

@@ -226,7 +226,7 @@ func (a *Aggregator) await(ctx context.Context) error {
 	}
 	select {
 	case <-a.stopped:
-		return cmp.Or(ctx.Err(), replica.ErrStopped)
+		return cmp.Or(ctx.Err(), layer.Stopped(a.replica))
 	default:
 		return ctx.Err()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -126,7 +127,7 @@ func (a *Aggregator) submit(ctx context.Context, c change) (time.Duration, error
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	case <-a.stopped:
-		return 0, replica.ErrStopped
+		return 0, layer.Stopped(a.replica)
 	}
 }
 

@@ -285,7 +285,7 @@ func (b *Broadcaster) await(ctx context.Context, c <-chan struct{}) error {
 func (b *Broadcaster) ended(ctx context.Context) error {
 	select {
 	case <-b.stopped:
-		return cmp.Or(ctx.Err(), replica.ErrStopped)
+		return cmp.Or(ctx.Err(), layer.Stopped(b.replica))
 	default:
 		return ctx.Err()
 	}

@@ -137,15 +137,18 @@ func (m *memoryReport) update(h *Holder, limit int, lacking []gossipstate.ID, no
 	return []gossipstate.Mutation{{Key: keyFull, Value: value, Delete: value == nil}}
 }
 
+// memoryHint names the setting for both the operator of a node and the author of a program.
+const memoryHint = "raise state.max_memory (replica.Config.MaxMemory in Go), or delete keys"
+
 // warn logs the conditions that have begun or ended since the last call.
 func (m *memoryReport) warn(h *Holder, limit int, lacking []gossipstate.ID, now time.Time) {
 	used := h.Footprint()
 	if begun, _ := m.nearlyFull.update(Nearly(used, limit), now); begun && len(lacking) == 0 {
-		h.driver.Log(Warn, "state memory is nearly full: raise state.max_memory, or delete keys", "used_bytes", used, "limit_bytes", limit)
+		h.driver.Log(Warn, "state memory is nearly full: "+memoryHint, "used_bytes", used, "limit_bytes", limit)
 	}
 	switch begun, ended := m.refusing.update(len(lacking) > 0, now); {
 	case begun:
-		h.driver.Log(Warn, "state memory is full, so this node refuses updates of other nodes: raise state.max_memory, or delete keys",
+		h.driver.Log(Warn, "state memory is full, so this node refuses updates of other nodes: "+memoryHint,
 			"used_bytes", used, "limit_bytes", limit, "owners", len(lacking), "first", h.env.Name(lacking[0]))
 	case ended:
 		h.driver.Log(Info, "this node no longer refuses updates for lack of memory", "used_bytes", used, "limit_bytes", limit)
@@ -153,7 +156,7 @@ func (m *memoryReport) warn(h *Holder, limit int, lacking []gossipstate.ID, now 
 	members := h.RefusingMembers()
 	switch begun, ended := m.refusedBy.update(len(members) > 0, now); {
 	case begun:
-		h.driver.Log(Warn, "members refuse this node's writes because their state memory is full: raise state.max_memory there, or delete keys",
+		h.driver.Log(Warn, "members refuse this node's writes because their state memory is full; on those members, "+memoryHint,
 			"members", len(members), "first", h.env.Name(members[0].ID), "name", members[0].Name)
 	case ended:
 		h.driver.Log(Info, "no member refuses this node's writes any more")

@@ -140,7 +140,7 @@ func (s *Rings) await(ctx context.Context, event <-chan struct{}) error {
 	case <-event:
 		return nil
 	case <-s.stopped:
-		return replica.ErrStopped
+		return layer.Stopped(s.replica)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -153,7 +153,7 @@ func (s *Rings) do(ctx context.Context, f func(*loop) error) error {
 	case s.calls <- func(l *loop) { result <- f(l) }:
 		return <-result
 	case <-s.stopped:
-		return replica.ErrStopped
+		return layer.Stopped(s.replica)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

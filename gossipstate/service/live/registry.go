@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -57,7 +58,7 @@ func (r *registry) do(ctx context.Context, f func(context.Context, *registry) er
 	case r.requests <- req:
 		return <-req.result
 	case <-r.s.stopped:
-		return replica.ErrStopped
+		return layer.Stopped(r.s.replica)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/internal/callback"
@@ -103,7 +104,7 @@ func New(r *replica.Replica, cfg Config) (*Services, error) {
 // Run works until ctx ends or the replica stops, and then returns nil. Call it once.
 func (s *Services) Run(ctx context.Context) error {
 	defer close(s.stopped)
-	defer s.publish(nil, replica.ErrStopped)
+	defer func() { s.publish(nil, layer.Stopped(s.replica)) }()
 	_, err := s.replica.Generation(ctx) // waits until the replica is ready
 	if err == nil {
 		err = runAll(ctx, s.registry.run, s.reader.run)
@@ -174,7 +175,7 @@ func (s *Services) await(ctx context.Context, event <-chan struct{}) error {
 	case <-event:
 		return nil
 	case <-s.stopped:
-		return replica.ErrStopped
+		return layer.Stopped(s.replica)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

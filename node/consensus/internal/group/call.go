@@ -70,7 +70,7 @@ func (g *Group) call(ctx context.Context, request frame) (answer []byte, err err
 		case <-changed:
 		case <-time.After(backoff):
 		case <-g.stopped:
-			return nil, replica.ErrStopped
+			return nil, cmp.Or(g.replica.Err(), replica.ErrStopped)
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) && 2*len(s.missing) >= len(view.Voters) {
 				return nil, s.noQuorum(ctx, view)

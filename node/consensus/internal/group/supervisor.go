@@ -4,6 +4,7 @@ package group
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -124,7 +125,7 @@ func (g *Group) do(ctx context.Context, task func(*supervisor) error) error {
 	case g.tasks <- func(s *supervisor) { err := task(s); s.reconcile(); result <- err }:
 		return <-result
 	case <-g.stopped:
-		return replica.ErrStopped
+		return cmp.Or(g.replica.Err(), replica.ErrStopped)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
