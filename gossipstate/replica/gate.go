@@ -41,7 +41,8 @@ type Gate struct {
 	topics    *topicgate.Gate
 	networks  sync.Map    // the names of the networks whose topics are gated
 	protocols sync.Map    // the protocol.ID of each guarded stream so far
-	hasPubsub atomic.Bool // a pubsub has been created on a guarded host
+	pubsubIDs sync.Map    // the protocol.IDs of the pubsubs that were created on a guarded host
+	hasPubsub atomic.Bool // there is such a pubsub
 	ownsHost  atomic.Bool // see Config.OwnsHost
 	stopped   atomic.Bool // the replica has ended, so no further peer will be admitted
 

@@ -11,16 +11,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/topicgate"
 )
 
 // Guard wraps h so that the protocols that use the result serve only members: streams from and to a peer wait until it
 // is admitted, and fail if it is not. Protocols that use h itself are not affected.
 //
-// A pubsub on the result is gated by topic instead: non-members neither see nor reach the network's topics, and all
-// other topics work as they do without a gate. For several networks, wrap the host in the guard of each. A nil Gate
-// returns h itself.
+// A pubsub on the result is gated by topic instead, whatever its protocol IDs are: non-members neither see nor reach the
+// network's topics, and all other topics work as they do without a gate. For several networks, wrap the host in the guard
+// of each. A nil Gate returns h itself.
 func (g *Gate) Guard(h host.Host) host.Host {
 	if g == nil {
 		return h
@@ -39,14 +37,20 @@ func (g *Gate) attach(network string, ownsHost bool) bool {
 	return ownsHost || g.hasPubsub.Load()
 }
 
+// isPubsub reports whether a pubsub has registered id on a guarded host.
+func (g *Gate) isPubsub(id protocol.ID) bool {
+	_, registered := g.pubsubIDs.Load(id)
+	return registered
+}
+
 // gatesByTopic reports whether id is the protocol of a pubsub that the application uses too, or that p may read.
 func (g *Gate) gatesByTopic(p peer.ID, id protocol.ID) bool {
-	return topicgate.IsPubsub(id) && (!g.ownsHost.Load() || g.mayBeReader(p))
+	return g.isPubsub(id) && (!g.ownsHost.Load() || g.mayBeReader(p))
 }
 
 // closedToReader reports whether this node is a reader, which neither uses nor serves the protocols of members.
 func (g *Gate) closedToReader(id protocol.ID) bool {
-	return g.reading.Load() != nil && !topicgate.IsPubsub(id)
+	return g.reading.Load() != nil && !g.isPubsub(id)
 }
 
 // refuse resets s. If its peer is known not to be a member, the error code says so.
@@ -141,7 +145,8 @@ func (h *guardedHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.
 // guardHandler wraps the handler of a protocol so that it serves members only.
 func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler) network.StreamHandler {
 	g := h.gate
-	if topicgate.IsPubsub(id) {
+	if calledByNewPubSub() {
+		g.pubsubIDs.Store(id, true)
 		g.hasPubsub.Store(true)
 	}
 	return func(s network.Stream) {

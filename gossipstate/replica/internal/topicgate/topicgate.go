@@ -10,25 +10,18 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
-	"strings"
 	"sync"
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-msgio"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // writeTimeout is the deadline of one RPC, as in pubsub.
 const writeTimeout = 30 * time.Second
-
-// IsPubsub reports whether id is a protocol of gossipsub, floodsub or randomsub.
-func IsPubsub(id protocol.ID) bool {
-	return strings.HasPrefix(string(id), "/meshsub/") || id == pubsub.FloodSubID || id == pubsub.RandomSubID
-}
 
 // Limits on the RPCs of a throttled peer, which needs only subscriptions and control messages. Guesses.
 const (
