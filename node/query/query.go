@@ -138,8 +138,9 @@ func New(r *replica.Replica, cfg Config) (*Service, error) {
 	limiters := cache.New[peer.ID, *rate.Limiter](maxLimiters)
 	s := &Service{
 		replica: r, host: r.Host(), protocol: protocolOf(r.Network()), keepPeers: cfg.KeepPeers, dials: make(chan struct{}, maxDials),
-		responders: map[string]Responder{Ping: pong}, calls: map[callKey]*call{}, limiters: limiters, callbacks: callback.NewRunner(cfg.Logger),
-		counters: Counters{Outcomes: map[Reason]uint64{}, Served: map[Reason]uint64{}},
+		responders: map[string]Responder{Ping: pong}, calls: map[callKey]*call{}, limiters: limiters,
+		callbacks: callback.NewRunner(cfg.Logger),
+		counters:  Counters{Outcomes: map[Reason]uint64{}, Served: map[Reason]uint64{}},
 	}
 	for name, f := range cfg.Builtin {
 		if gossipstate.CheckName("query", name) != nil || !strings.HasPrefix(name, BuiltinPrefix) {
