@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 

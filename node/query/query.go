@@ -20,8 +20,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/internal/callback"
 	"github.com/p2pnode/p2pnode/node/internal/cache"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 )

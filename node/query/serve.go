@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/time/rate"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 )
 
 // Limits of a target. All are guesses.

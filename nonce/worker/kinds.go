@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )

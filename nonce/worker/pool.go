@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 

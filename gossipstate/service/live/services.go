@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
-	"github.com/p2pnode/p2pnode/internal/callback"
 )
 
 // ErrNotSynced means that the catalog may lack instances, because this node has not received the network's state since it started,

@@ -3,6 +3,8 @@
 //
 // Go cannot end a goroutine. A call that does not return is therefore abandoned: the caller goes on, and the call is
 // counted until it returns. That count is bounded for each function.
+//
+// The packages node, node/query, service/live and nonce/worker share it. Applications do not need it.
 package callback
 
 import (
