@@ -87,8 +87,11 @@ func split(c *copyOf, from Version, entries []Entry, maxBytes int) []Update {
 // gossipsub frame costs as much anyway.
 const reach = 1 << 10
 
+// maxOwnRumor leaves room for what pubsub adds to a rumor, at most 220 bytes, so that its RPC does not exceed 64 KiB.
+const maxOwnRumor = wire.MaxRumor - 256
+
 // Rumor returns the update to publish for owner's changes after version published. It contains those entries, and as many earlier
-// versions as fit in 1 KiB. If the entries exceed wire.MaxRumor, the update is an announcement without entries, which is a Gap for every
+// versions as fit in 1 KiB. If they do not fit into an RPC of 64 KiB, the update is an announcement without entries, which is a Gap for every
 // replica that lacks them. ok is false if the owner is unknown.
 func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 	c := s.owners[owner]
@@ -103,7 +106,7 @@ func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 		for i := group; i < start; i++ {
 			size += wire.EncodedSize(&entries[i])
 		}
-		if isNew := entries[group].Version > published; isNew && size > wire.MaxRumor {
+		if isNew := entries[group].Version > published; isNew && size > maxOwnRumor {
 			u.Previous = c.digest.Version
 			return u, true
 		} else if !isNew && size > c.overhead()+reach {

@@ -26,7 +26,7 @@ func slowRumor(c *copyOf, published Version) Update {
 		for i := range all[start:] {
 			size += wire.EncodedSize(&all[start+i])
 		}
-		if newest > published && size > wire.MaxRumor {
+		if newest > published && size > maxOwnRumor {
 			u.Entries, u.Previous = nil, c.digest.Version
 			return u
 		} else if newest <= published && size > updateOverhead+reach {

@@ -17,7 +17,6 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
-	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
@@ -185,6 +184,7 @@ func (r *Replica) requestLists(ctx context.Context, c network.Conn) (refused boo
 // settleReader reports whether c needs no exchange, because its peer is a reader or has been sent to other members.
 func (r *Replica) settleReader(ctx context.Context, c network.Conn) bool {
 	r.gate.awaitReader(ctx, c)
+	r.addFurtherConn(c)
 	if v := r.gate.exchange(c); v.referred && !v.invited && !r.gate.Admits(c.RemotePeer()) {
 		r.disconnect(c.RemotePeer(), "referred", c)
 		return true
@@ -224,7 +224,7 @@ func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 // askList requests newer versions of the authorities' state on c, and reports whether any were applied. partial means
 // that the answer has brought new parts of a large list, and ended before the last.
 func (r *Replica) askList(ctx context.Context, c network.Conn) (changed, partial bool, err error) {
-	stream, err := r.openList(ctx, c)
+	stream, err := openOn(network.WithAllowLimitedConn(ctx, syncService), c, r.accessProtocol())
 	if err != nil {
 		return false, false, err
 	}
@@ -240,24 +240,6 @@ func (r *Replica) askList(ctx context.Context, c network.Conn) (changed, partial
 		return false, false, err
 	}
 	return changed, partial, stream.Close()
-}
-
-// openList opens an access stream on c itself. Host.NewStream might pick another connection to the peer, which may be closing.
-func (r *Replica) openList(ctx context.Context, c network.Conn) (network.Stream, error) {
-	stream, err := c.NewStream(network.WithAllowLimitedConn(ctx, syncService))
-	if err != nil {
-		return nil, err
-	}
-	defer resetWith(ctx, stream)()
-	err = stream.SetProtocol(r.accessProtocol())
-	if err == nil {
-		err = multistream.SelectProtoOrFail(r.accessProtocol(), stream)
-	}
-	if err != nil {
-		stream.Reset()
-		return nil, err
-	}
-	return stream, nil
 }
 
 // serveList answers a request for the authorities' lists. They come with the rest of the authorities' state on members, such as tags,

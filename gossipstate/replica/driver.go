@@ -47,7 +47,7 @@ func (d driver) Sign(message []byte) []byte  { return d.t.r.sign(message) }
 func (d driver) Name(peer wire.ID) string    { return d.t.peerOf(peer).String() }
 func (d driver) Connected(peer wire.ID) bool { return d.t.r.isConnected(PeerOf(peer)) }
 func (d driver) HasPeers() bool {
-	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.Admits)
+	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.listens)
 }
 
 func (d driver) NewChain() (seed [16]byte, length uint32) {

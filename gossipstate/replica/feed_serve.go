@@ -72,7 +72,7 @@ func (r *Replica) stopServing() []network.Conn {
 // serveFeed handles a feed stream, which any peer may open.
 func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 	defer r.feedStreams.Add(-1)
-	if r.feedStreams.Add(1) > maxFeedStreams || !r.readers.AllowStream(stream.Conn().RemotePeer()) {
+	if r.feedStreams.Add(1) > maxFeedStreams || !r.readers.AllowStream(stream.Conn()) {
 		r.counters.one(CountReaders, "stream_refused")
 		stream.Reset()
 		return

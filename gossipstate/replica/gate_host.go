@@ -151,7 +151,7 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 	}
 	return func(s network.Stream) {
 		p := s.Conn().RemotePeer()
-		if r := g.server(); r != nil && !r.readers.AllowStream(p) {
+		if r := g.server(); r != nil && !r.readers.AllowStream(s.Conn()) {
 			r.counters.one(CountReaders, "stream_refused")
 			_ = s.Reset()
 			return

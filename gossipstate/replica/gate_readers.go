@@ -33,10 +33,10 @@ func (g *Gate) IsReader(p peer.ID) bool {
 	if r := g.reading.Load(); r != nil {
 		return p == r.host.ID()
 	}
-	return g.slot(p) != nil
+	return g.serves(p)
 }
 
-// Readers returns the number of readers that this node serves. g may be nil.
+// Readers returns the number of connections on which this node serves readers. g may be nil.
 func (g *Gate) Readers() int {
 	if r := g.server(); r != nil {
 		return r.readers.Len()
@@ -52,18 +52,20 @@ func (g *Gate) server() *Replica {
 	return g.serving.Load()
 }
 
-func (g *Gate) slot(p peer.ID) *readers.Slot {
-	if r := g.server(); r != nil {
-		return r.readers.Slot(p)
-	}
-	return nil
+// serves reports whether p is a reader of this node.
+func (g *Gate) serves(p peer.ID) bool {
+	r := g.server()
+	return r != nil && r.readers.Has(p)
 }
 
-// hasSlot reports whether c is the connection on which a reader is served.
+// hasSlot reports whether a reader is served on c.
 func (g *Gate) hasSlot(c network.Conn) bool {
-	slot := g.slot(c.RemotePeer())
-	return slot != nil && slot.Conn == c
+	r := g.server()
+	return r != nil && r.readers.Slot(c) != nil
 }
+
+// listens reports whether p gets any of this node's changes. g may be nil.
+func (g *Gate) listens(p peer.ID) bool { return g.Admits(p) || g.serves(p) }
 
 // mayBeReader reports whether p is a non-member while a topic is published.
 func (g *Gate) mayBeReader(p peer.ID) bool { return g.server() != nil && !g.Admits(p) }
@@ -84,21 +86,25 @@ func (g *Gate) awaitReader(ctx context.Context, c network.Conn) {
 
 // addReader makes the peer on c a reader, if there is room.
 func (r *Replica) addReader(c network.Conn, syncs bool) bool {
-	former, ok := r.readers.Add(c, syncs)
-	switch {
-	case !ok:
+	ok, isNew := r.readers.Add(c, syncs)
+	if !ok {
 		r.counters.one(CountReaders, "full")
-		return false
-	case former == nil:
-		r.counters.one(CountReaders, "accepted")
-	case former.Conn == c:
-		return true
-	case r.cfg.OwnsHost: // the reader has restarted
-		_ = former.Conn.Close()
 	}
+	if !isNew {
+		return ok
+	}
+	r.counters.one(CountReaders, "accepted")
 	r.gate.topics.RefreshPeer(c.RemotePeer())
 	r.gate.updateExchange(c, func(v *exchangeState) { v.referred = false })
 	return true
+}
+
+// addFurtherConn gives c a slot if its peer is a reader on another connection, so that c is not closed as that of a
+// non-member. A peer may have dialled two addresses at once, or may have punched a hole.
+func (r *Replica) addFurtherConn(c network.Conn) {
+	if r.gate.serves(c.RemotePeer()) && !r.gate.hasSlot(c) && !c.IsClosed() && !r.addReader(c, true) {
+		r.gate.updateExchange(c, func(v *exchangeState) { v.referred = true })
+	}
 }
 
 // topicPolicy implements topicgate.Policy.
@@ -120,7 +126,7 @@ func (g topicPolicy) serverOf(gossip string) *Replica {
 }
 
 func (g topicPolicy) Reads(p peer.ID, topic string) bool {
-	return g.slot(p) != nil && g.serverOf(topic) != nil
+	return g.serves(p) && g.serverOf(topic) != nil
 }
 
 // Subscribed accepts a plain subscriber. A peer that requests the access list must use the feed stream instead,

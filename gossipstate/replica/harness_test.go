@@ -189,7 +189,11 @@ func (c *cluster) start(options ...nodeOption) *node {
 		n.host, n.lose = c.newHost(n.key, setup.host...)
 		n.host = setup.cfg.Gate.Guard(n.host)
 		var err error
-		n.pubsub, err = pubsub.NewGossipSub(ctx, n.host, setup.options...)
+		forPubsub := n.host
+		if setup.cfg.OwnsHost && setup.cfg.Gate != nil {
+			forPubsub = PubsubHost(n.host)
+		}
+		n.pubsub, err = pubsub.NewGossipSub(ctx, forPubsub, setup.options...)
 		require.NoError(c.t, err)
 		n.stop = func() { cancel(); n.host.Close() }
 	}

@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +28,8 @@ import (
 const (
 	outboundQueue = 1024
 	validateQueue = 2048
+
+	maxRPC = wire.MaxRumor + 4<<10 // what replica.PubsubHost accepts
 
 	// seenTTL is how long gossipsub remembers a message id, at about 100 bytes each. The replica drops later duplicates as
 	// stale. With the default of 2 min, a flood would use eight times the memory. Neighbours gossip a message for 3
@@ -58,13 +59,7 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 	for _, topic := range joined {
 		topics = append(topics, replica.GossipTopic(g.network, topic))
 	}
-	var starting sync.WaitGroup
-	starting.Add(1)
-	defer starting.Done()
-	h := PubsubHost{Host: &movingHost{Host: g.host, gate: g.Gate, topics: func() []string {
-		starting.Wait()
-		return g.GetTopics()
-	}}}
+	h := PubsubHost{Host: replica.PubsubHost(g.host)}
 	router := pubsub.DefaultGossipSubRouter(h)
 	subscribers := NewSubscribers(h, router, g.Tracer, g.network, g.isGossipTopic)
 	subscribers.Gate = g.Gate
@@ -77,7 +72,7 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictSign),
 		pubsub.WithGossipSubParams(mesh),
 		pubsub.WithFloodPublish(true), // the first hop goes to every peer on the topic, not only the mesh
-		pubsub.WithMaxMessageSize(MaxRPC),
+		pubsub.WithMaxMessageSize(maxRPC),
 		pubsub.WithPeerOutboundQueueSize(outboundQueue),
 		pubsub.WithValidateQueueSize(validateQueue),
 		pubsub.WithSeenMessagesTTL(seenTTL),

@@ -4,6 +4,7 @@ package readers
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,10 +38,12 @@ type Pool struct {
 	work          chan time.Time // holds the time at which the next request may run, unless one is running
 
 	mu    sync.Mutex
-	slots map[peer.ID]*Slot
+	slots map[peer.ID][]*Slot // never empty
+	taken int
 }
 
-// Slot is the place of one reader. It is immutable.
+// Slot is the place of one connection of a reader, which may have several: each may lead to a process of its own. It is
+// immutable.
 type Slot struct {
 	Conn    network.Conn
 	Syncs   bool // it has opened the feed stream, and is not only a subscriber
@@ -55,7 +58,7 @@ func New(limit, bytesPerSecond int, connections connmgr.ConnManager) *Pool {
 	}
 	p := &Pool{
 		max: limit, connections: connections, rumors: half(), syncs: half(),
-		work: make(chan time.Time, 1), slots: map[peer.ID]*Slot{},
+		work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
 	}
 	p.work <- time.Time{}
 	return p
@@ -74,69 +77,93 @@ func subnetOf(c network.Conn) netip.Prefix {
 	return netip.PrefixFrom(ip, 48).Masked()
 }
 
-// Add gives the peer on c a slot if there is room. A peer has one slot, which moves to c.
-func (p *Pool) Add(c network.Conn, syncs bool) (former *Slot, ok bool) {
+// Add gives c a slot if it has none and there is room. It reports whether c has one now, and whether that is new.
+func (p *Pool) Add(c network.Conn, syncs bool) (ok, isNew bool) {
 	slot := &Slot{Conn: c, Syncs: syncs, subnet: subnetOf(c), streams: rate.NewLimiter(streamRate, 2*streamRate)}
 	if len(c.GetStreams()) > maxStreams {
-		return nil, false
+		return false, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if former = p.slots[c.RemotePeer()]; former != nil && former.Conn == c {
-		slot.Syncs, slot.streams = syncs || former.Syncs, former.streams
-	} else if !p.hasRoom(slot, former) {
-		return nil, false
+	id := c.RemotePeer()
+	for i, former := range p.slots[id] {
+		if former.Conn == c {
+			slot.Syncs, slot.streams = syncs || former.Syncs, former.streams
+			p.slots[id][i] = slot
+			return true, false
+		}
 	}
-	p.slots[c.RemotePeer()] = slot
-	p.connections.Protect(c.RemotePeer(), Tag)
-	return former, true
+	if !p.hasRoom(slot) {
+		return false, false
+	}
+	p.slots[id], p.taken = append(p.slots[id], slot), p.taken+1
+	p.connections.Protect(id, Tag)
+	return true, true
 }
 
-func (p *Pool) hasRoom(slot, replaced *Slot) bool {
-	all, near := 0, 0
-	for _, other := range p.slots {
-		if other == replaced {
-			continue
-		}
-		if all++; slot.subnet.IsValid() && other.subnet == slot.subnet {
-			near++
+func (p *Pool) hasRoom(slot *Slot) bool {
+	near := 0
+	for _, slots := range p.slots {
+		for _, other := range slots {
+			if slot.subnet.IsValid() && other.subnet == slot.subnet {
+				near++
+			}
 		}
 	}
-	return all < p.max && near < maxPerSubnet
+	return p.taken < p.max && near < maxPerSubnet
 }
 
 // Remove frees the slots that match, and returns their connections.
 func (p *Pool) Remove(match func(*Slot) bool) (removed []network.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, slot := range p.slots {
-		if match(slot) {
+	for id, slots := range p.slots {
+		p.slots[id] = slices.DeleteFunc(slots, func(slot *Slot) bool {
+			matches := match(slot)
+			if matches {
+				removed = append(removed, slot.Conn)
+			}
+			return matches
+		})
+		if len(p.slots[id]) == 0 {
 			delete(p.slots, id)
 			p.connections.Unprotect(id, Tag)
-			removed = append(removed, slot.Conn)
 		}
 	}
+	p.taken -= len(removed)
 	return removed
 }
 
-// Slot returns the slot of a peer, or nil.
-func (p *Pool) Slot(id peer.ID) *Slot {
+// Has reports whether any connection of a peer has a slot.
+func (p *Pool) Has(id peer.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.slots[id]
+	return p.slots[id] != nil
 }
 
-// Len returns the number of readers.
+// Slot returns the slot of a connection, or nil.
+func (p *Pool) Slot(c network.Conn) *Slot {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, slot := range p.slots[c.RemotePeer()] {
+		if slot.Conn == c {
+			return slot
+		}
+	}
+	return nil
+}
+
+// Len returns the number of slots in use.
 func (p *Pool) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.slots)
+	return p.taken
 }
 
-// AllowStream reports whether a new stream is within the limits of a reader. It allows those of any other peer.
-func (p *Pool) AllowStream(id peer.ID) bool {
-	slot := p.Slot(id)
-	return slot == nil || (slot.streams.Allow() && len(slot.Conn.GetStreams()) <= maxStreams)
+// AllowStream reports whether a new stream on c is within the limits of a reader. It allows any if c has no slot.
+func (p *Pool) AllowStream(c network.Conn) bool {
+	slot := p.Slot(c)
+	return slot == nil || (slot.streams.Allow() && len(c.GetStreams()) <= maxStreams)
 }
 
 // AllowRumor reports whether a rumor may be sent to one reader now.

@@ -35,9 +35,19 @@ func TestSlotsAreBoundedInAllAndForEachPublicSubnet(t *testing.T) {
 	}
 	require.Equal(t, maxPerSubnet, fill("11.0.0."))
 	require.Equal(t, 100, fill("10.0.0."))
-	former, ok := p.Add(&conn{ip: "11.0.0.1"}, true)
-	require.True(t, ok, "a reader that reconnects keeps its slot")
-	require.NotNil(t, former)
+}
+
+func TestEachConnectionOfAReaderHasItsOwnSlot(t *testing.T) {
+	p := New(2, 1<<20, connmgr.NullConnMgr{})
+	tabs := []*conn{{ip: "10.0.0.1"}, {ip: "10.0.0.1"}, {ip: "10.0.0.1"}}
+	for i, tab := range tabs {
+		ok, _ := p.Add(tab, true)
+		require.Equal(t, i < 2, ok)
+	}
+	require.Len(t, p.Remove(func(s *Slot) bool { return s.Conn == tabs[1] }), 1)
+	require.NotNil(t, p.Slot(tabs[0]))
+	require.True(t, p.Has(tabs[1].RemotePeer()))
+	require.Equal(t, 1, p.Len())
 }
 
 func TestStreamsAndWorkAreBounded(t *testing.T) {
@@ -45,9 +55,9 @@ func TestStreamsAndWorkAreBounded(t *testing.T) {
 		p, c := New(1, 1<<20, connmgr.NullConnMgr{}), &conn{ip: "10.0.0.1"}
 		p.Add(c, true)
 		for range 2 * streamRate {
-			require.True(t, p.AllowStream(c.RemotePeer()))
+			require.True(t, p.AllowStream(c))
 		}
-		require.False(t, p.AllowStream(c.RemotePeer()))
+		require.False(t, p.AllowStream(c))
 
 		start := time.Now()
 		for range 3 {
@@ -55,8 +65,8 @@ func TestStreamsAndWorkAreBounded(t *testing.T) {
 		}
 		require.Equal(t, 2*workShare*time.Second, time.Since(start))
 
-		require.True(t, p.AllowStream(c.RemotePeer()))
+		require.True(t, p.AllowStream(c))
 		c.streams = maxStreams + 1
-		require.False(t, p.AllowStream(c.RemotePeer()))
+		require.False(t, p.AllowStream(c))
 	})
 }

@@ -119,7 +119,7 @@ func (f *filter) refresh() {
 		if f.hides(topic) {
 			f.noteSubscription(topic)
 		}
-		if allowed := !f.hides(topic); allowed != announced || (allowed && f.inbound) {
+		if allowed := !f.hides(topic); allowed != announced {
 			f.announced[topic] = allowed
 			rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: &allowed})
 		}

@@ -97,9 +97,6 @@ func (g *Gate) close(f *filter) {
 
 // Outbound wraps a stream that pubsub writes. The peer receives nothing of a topic that it may not use.
 func (g *Gate) Outbound(s network.Stream) network.Stream {
-	if p := s.Conn().RemotePeer(); g.policy.Throttles(p) {
-		g.RefreshPeer(p) // pubsub erases a peer's subscriptions when its previous stream ends
-	}
 	return &outbound{Stream: s, filter: g.open(s, false, func(b []byte) (int, error) {
 		_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
 		return s.Write(b)

@@ -1,4 +1,4 @@
-package p2phost
+package peerstreams
 
 import (
 	"bytes"
@@ -52,4 +52,10 @@ func FuzzRPCSplitter(f *testing.F) {
 		twice, _ := io.ReadAll(newRPCSplitter(bytes.NewReader(once), 16))
 		require.Equal(t, once, twice, "there is nothing left to split")
 	})
+}
+
+func TestNoSentRPCExceedsTheLimit(t *testing.T) {
+	sub, half, oversized := rpcField(subscriptionField, 10), rpcField(2, MaxSent/2), rpcField(2, MaxSent)
+	require.Equal(t, [][]byte{rpcOf(sub, half)}, frameForSending(slices.Concat(sub, half)))
+	require.Equal(t, [][]byte{rpcOf(sub), rpcOf(half), rpcOf(half)}, frameForSending(slices.Concat(sub, half, oversized, half)))
 }

@@ -1,6 +1,6 @@
-// This file holds the reader that splits large incoming pubsub RPCs.
+// This file splits large RPCs. Pubsub has one limit for a message and for a whole RPC, in both directions.
 
-package p2phost
+package peerstreams
 
 import (
 	"bufio"
@@ -8,39 +8,42 @@ import (
 	"errors"
 	"io"
 
-	"github.com/libp2p/go-libp2p/core/network"
-	"github.com/libp2p/go-libp2p/core/protocol"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxRPC is the size limit of a pubsub RPC, in bytes: one rumor, and 4 KiB for what pubsub adds to it. Pubsub applies one limit in both
-// directions, and older nodes reset a stream that exceeds this one, so it cannot be raised. PubsubHost splits larger RPCs on arrival.
-const MaxRPC = wire.MaxRumor + 4<<10
+const (
+	// MaxSent is the size of the largest RPC that is sent, in bytes. rust-libp2p closes a stream at a larger one.
+	MaxSent = 64 << 10
+	// MaxReceived is the size above which a received RPC is split. It fits the largest rumor of release 0.5.
+	MaxReceived = wire.MaxRumor + 4<<10
+)
 
-// controlField is the number of the field of an RPC that holds gossipsub's control messages.
-const controlField = 3
+// The numbers of the fields of an RPC that hold a subscription, and all control messages.
+const subscriptionField, controlField = 1, 3
 
 var errMalformedRPC = errors.New("malformed pubsub RPC")
 
-// SetStreamHandler implements host.Host. The handler reads RPCs through an rpcSplitter.
-func (h PubsubHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
-	h.Host.SetStreamHandler(id, func(s network.Stream) { handler(&splitStream{s, newRPCSplitter(s, MaxRPC)}) })
+// frameForSending returns an RPC with its length, or one RPC for each field if it exceeds MaxSent. A field that does so
+// by itself is left out; only an older release publishes such a message, and a sync delivers its changes.
+func frameForSending(rpc []byte) (parts [][]byte) {
+	if len(rpc) <= MaxSent {
+		return [][]byte{protowire.AppendBytes(nil, rpc)}
+	}
+	for _, field := range fields(rpc) {
+		if len(field) <= MaxSent {
+			parts = append(parts, protowire.AppendBytes(nil, field))
+		}
+	}
+	return parts
 }
-
-type splitStream struct {
-	network.Stream
-	rpcs *rpcSplitter
-}
-
-func (s *splitStream) Read(b []byte) (int, error) { return s.rpcs.Read(b) }
 
 // rpcSplitter reads length-prefixed RPCs, and turns each field of one that exceeds the limit into an RPC of its own. A field is a
 // subscription, a message, or all control messages. Other implementations put any number of them into one RPC, such as all the messages
 // that answer an IWANT. The splitter holds no field in memory.
 //
-// Control messages that exceed the limit by themselves are skipped. A message that does is left for pubsub to reject.
+// Control messages that exceed the limit by themselves are skipped. A message that does is left for the caller to reject.
 type rpcSplitter struct {
 	in     *bufio.Reader
 	limit  uint64

@@ -1,0 +1,184 @@
+// This file chooses the connections on which a peer is written to, and passes pubsub's RPCs to their writers.
+
+package peerstreams
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// outbound is the stream on which pubsub writes to a peer.
+type outbound struct {
+	network.Stream // the first one, for its peer and protocol
+	peer           *remote
+	topics         topicSet // the subscriptions that pubsub has written
+	writers        map[network.Conn]*writer
+	refusing       map[network.Conn]bool // no stream could be opened on these
+	changed        chan struct{}         // closed and replaced when writers changes
+	ended          chan struct{}
+}
+
+func newOutbound(r *remote, first network.Stream) *outbound {
+	out := &outbound{
+		Stream: first, peer: r, topics: topicSet{}, writers: map[network.Conn]*writer{}, refusing: map[network.Conn]bool{},
+		changed: make(chan struct{}), ended: make(chan struct{}),
+	}
+	out.startWriter(first.Conn(), first)
+	return out
+}
+
+// wanted returns the connections to write on.
+//
+// Each connection on which a subscriber writes may lead to a process of its own, such as a browser tab, and a new one is
+// no proof that another is dead. A peer that this host has dialled is one process, and gets only the newest connection.
+// Two hosts that both follow this rule therefore never keep each other writing twice.
+func (out *outbound) wanted() []network.Conn {
+	usable := func(conns []network.Conn) []network.Conn {
+		return slices.DeleteFunc(conns, func(c network.Conn) bool { return c.IsClosed() || c.Stat().Limited || out.refusing[c] })
+	}
+	var sources []network.Conn
+	if in := out.peer.in; in != nil {
+		sources = usable(slices.Collect(maps.Keys(in.sources)))
+	}
+	candidates := slices.AppendSeq(slices.Clone(sources), maps.Keys(out.writers))
+	dialled := slices.ContainsFunc(candidates, func(c network.Conn) bool { return c.Stat().Direction == network.DirOutbound })
+	if len(sources) > 0 && !dialled {
+		return sources
+	}
+	if candidates = usable(candidates); len(candidates) == 0 {
+		candidates = usable(out.peer.host.Network().ConnsToPeer(out.peer.id))
+	}
+	slices.SortStableFunc(candidates, func(a, b network.Conn) int { return a.Stat().Opened.Compare(b.Stat().Opened) })
+	return candidates[max(0, len(candidates)-1):]
+}
+
+// chooseConnections starts and stops writers, and ends the stream if none is left.
+func (out *outbound) chooseConnections() {
+	maps.DeleteFunc(out.refusing, func(c network.Conn, _ bool) bool { return c.IsClosed() })
+	wanted := out.wanted()
+	for c := range out.writers {
+		if !slices.Contains(wanted, c) {
+			out.stopWriter(c)
+		}
+	}
+	for _, c := range wanted {
+		if out.writers[c] == nil {
+			out.startWriter(c, nil)
+		}
+	}
+	if len(out.writers) == 0 {
+		out.end()
+	}
+}
+
+// startWriter writes on c from now on, at first to s unless that is nil.
+func (out *outbound) startWriter(c network.Conn, s network.Stream) {
+	ctx, stop := context.WithCancel(context.Background())
+	w := &writer{out: out, conn: c, stop: stop, rpcs: make(chan []byte), greet: make(chan struct{}, 1)}
+	out.writers[c] = w
+	out.notify()
+	go func() {
+		w.run(ctx, s)
+		out.peer.change(func() {
+			if out.writers[c] == w {
+				out.refusing[c] = true
+				out.stopWriter(c)
+			}
+		})
+	}()
+}
+
+func (out *outbound) stopWriter(c network.Conn) {
+	out.writers[c].stop()
+	delete(out.writers, c)
+	out.notify()
+}
+
+func (out *outbound) notify() {
+	close(out.changed)
+	out.changed = make(chan struct{})
+}
+
+// peerReopened handles a new stream of the peer on c. Its pubsub has erased this host's subscriptions if the previous one
+// has ended.
+func (out *outbound) peerReopened(c network.Conn) {
+	delete(out.refusing, c)
+	for _, w := range out.writers {
+		select {
+		case w.greet <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// end stops all writers, and makes pubsub's reads and writes fail. The caller must hold Host.mu.
+func (out *outbound) end() {
+	if out.peer.out != out {
+		return
+	}
+	out.peer.out = nil
+	for c := range out.writers {
+		out.stopWriter(c)
+	}
+	close(out.ended)
+}
+
+// Write sends one whole RPC with its length.
+func (out *outbound) Write(b []byte) (int, error) {
+	rpc, n := protowire.ConsumeBytes(b)
+	if n != len(b) {
+		return 0, errMalformedRPC
+	}
+	if changes := subscriptionsIn(rpc); len(changes) > 0 {
+		out.peer.host.mu.Lock()
+		out.topics.apply(changes)
+		out.peer.host.mu.Unlock()
+	}
+	for _, part := range frameForSending(rpc) {
+		if !out.send(part) {
+			return 0, network.ErrReset
+		}
+	}
+	return len(b), nil
+}
+
+// send returns false if the stream has ended. It waits for a writer only while that is the only one.
+func (out *outbound) send(rpc []byte) bool {
+	for {
+		out.peer.host.mu.Lock()
+		writers, changed := slices.Collect(maps.Values(out.writers)), out.changed
+		out.peer.host.mu.Unlock()
+		if len(writers) != 1 {
+			for _, w := range writers {
+				w.offer(rpc)
+			}
+			return len(writers) > 0
+		}
+		select {
+		case writers[0].rpcs <- rpc:
+			return true
+		case <-changed:
+		}
+	}
+}
+
+// Read returns only when the stream has ended, because the peer never writes to it.
+func (out *outbound) Read([]byte) (int, error) {
+	<-out.ended
+	return 0, network.ErrReset
+}
+
+// SetWriteDeadline does nothing, because each writer has its own.
+func (out *outbound) SetWriteDeadline(time.Time) error { return nil }
+
+func (out *outbound) Close() error { return out.Reset() }
+
+func (out *outbound) Reset() error {
+	out.peer.change(out.end)
+	return nil
+}

@@ -1,0 +1,124 @@
+// This file keeps a stream open on one connection.
+
+package peerstreams
+
+import (
+	"context"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+)
+
+const (
+	openTimeout  = 10 * time.Second // as libp2p allows any stream
+	writeTimeout = 30 * time.Second // of one RPC, as in pubsub
+
+	// The delay before a stream is replaced doubles while streams end at once. Guesses.
+	reopenMin, reopenMax = 100 * time.Millisecond, 10 * time.Second
+	// maxHoldUp is how long one connection may delay the others of its peer. Guess.
+	maxHoldUp = 250 * time.Millisecond
+)
+
+// writer writes RPCs on one connection.
+type writer struct {
+	out   *outbound
+	conn  network.Conn
+	stop  context.CancelFunc
+	rpcs  chan []byte   // each with its length
+	greet chan struct{} // holds a token while the subscriptions should be repeated
+	late  bool          // it has not taken the latest offer; used only by offer
+}
+
+// offer passes an RPC to a writer that is one of several. One that has fallen behind misses RPCs until it has caught up.
+func (w *writer) offer(rpc []byte) {
+	wait := maxHoldUp
+	if w.late {
+		wait = 0
+	}
+	select {
+	case w.rpcs <- rpc:
+		w.late = false
+		return
+	default:
+	}
+	select {
+	case w.rpcs <- rpc:
+		w.late = false
+	case <-time.After(wait):
+		w.late = true
+	}
+}
+
+// run writes to s, or to a new stream if that is nil, and replaces each stream that ends. It returns when ctx ends or no
+// stream can be opened.
+func (w *writer) run(ctx context.Context, s network.Stream) {
+	for delay := time.Duration(0); ; s = nil {
+		var err error
+		if s == nil {
+			if s, err = w.open(ctx); err != nil {
+				return
+			}
+		}
+		opened := time.Now()
+		if w.serve(ctx, s); w.conn.IsClosed() {
+			return
+		}
+		if time.Since(opened) > delay+time.Second {
+			delay = 0
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+			delay = min(max(2*delay, reopenMin), reopenMax)
+		}
+	}
+}
+
+func (w *writer) open(ctx context.Context) (network.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	s, err := w.out.peer.host.open(ctx, w.conn, w.out.Protocol())
+	if err == nil && !write(s, w.subscriptions()) {
+		_ = s.Reset() // serve then returns at once
+	}
+	return s, err
+}
+
+// serve writes to s until that or ctx ends, and then resets s.
+func (w *writer) serve(ctx context.Context, s network.Stream) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = s.Reset() })
+	go func() {
+		defer cancel()
+		_, _ = s.Read(make([]byte, 1)) // the peer never writes, so this returns when the stream has ended
+	}()
+	for ok := true; ok; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.greet:
+			ok = write(s, w.subscriptions())
+		case rpc := <-w.rpcs:
+			ok = write(s, rpc)
+		}
+	}
+}
+
+// subscriptions returns the RPC with which pubsub would begin a stream, or nil.
+func (w *writer) subscriptions() []byte {
+	w.out.peer.host.mu.Lock()
+	defer w.out.peer.host.mu.Unlock()
+	return w.out.topics.announcement(nil)
+}
+
+// write reports whether s is still usable.
+func write(s network.Stream, rpc []byte) bool {
+	if len(rpc) == 0 {
+		return true
+	}
+	_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
+	_, err := s.Write(rpc)
+	return err == nil
+}

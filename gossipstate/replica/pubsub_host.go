@@ -1,0 +1,60 @@
+// This file holds the host for a pubsub that serves only one network.
+
+package replica
+
+import (
+	"context"
+
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/multiformats/go-multistream"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
+)
+
+// PubsubHost wraps h for a pubsub that carries only the topics of p2pnode, as a node does. A peer's subscriptions then
+// last as long as its connection, even if a stream is reset or a second process connects with the same key. No RPC that is
+// sent exceeds 65,536 bytes, and no message above 68 KiB is accepted.
+//
+// In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub.
+func PubsubHost(h host.Host) host.Host {
+	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
+		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)
+	})
+}
+
+// onConn returns a host with the guards of h that opens its streams on c.
+func onConn(h host.Host, c network.Conn) host.Host {
+	if guarded, ok := h.(*guardedHost); ok {
+		return guarded.gate.Guard(onConn(guarded.Host, c))
+	}
+	return connHost{h, c}
+}
+
+type connHost struct {
+	host.Host
+	conn network.Conn
+}
+
+func (h connHost) NewStream(ctx context.Context, _ peer.ID, protocols ...protocol.ID) (network.Stream, error) {
+	return openOn(ctx, h.conn, protocols[0])
+}
+
+// openOn opens a stream on c itself. Host.NewStream might pick another connection to the peer, which may be dead.
+func openOn(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
+	stream, err := c.NewStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer resetWith(ctx, stream)()
+	if err = stream.SetProtocol(id); err == nil {
+		err = multistream.SelectProtoOrFail(id, stream)
+	}
+	if err != nil {
+		stream.Reset()
+		return nil, err
+	}
+	return stream, nil
+}
