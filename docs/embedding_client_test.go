@@ -11,7 +11,7 @@ import (
 var _ = talk
 
 func talk(ctx context.Context) error {
-	c, err := client.NewClient(client.Config{})
+	c, err := client.NewClient(client.Config{UserKeys: true})
 	if err != nil {
 		return err
 	}

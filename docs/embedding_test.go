@@ -43,7 +43,7 @@ func replicate(ctx context.Context, h host.Host, ps *pubsub.PubSub) error {
 	if _, err := topic.Set(ctx, "color", []byte("teal"), replica.WriteOptions{}); err != nil {
 		return err
 	}
-	for event, err := range topic.Watch(ctx, "") {
+	for event, err := range topic.UserKeys().Watch(ctx, "") {
 		if err != nil {
 			return err
 		}

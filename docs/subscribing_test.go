@@ -17,25 +17,18 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // This file holds the snippets of subscribing.md and internals/readers.md. subscribing_workloads_test.go runs them.
 
-func follow(ctx context.Context, h host.Host, ps *pubsub.PubSub, network string, node peer.AddrInfo, out io.Writer) error {
-	follower, err := replica.Subscribe(h, ps, replica.DefaultConfig(network))
+func follow(ctx context.Context, link string, cfg subscriber.Config, out io.Writer) error {
+	topic, err := subscriber.Open(ctx, link, cfg)
 	if err != nil {
 		return err
 	}
-	defer follower.Close()
-	go follower.Run(ctx)
-	if err := h.Connect(ctx, node); err != nil {
-		return err
-	}
-	if err := follower.AwaitSync(ctx); err != nil {
-		return err
-	}
-	topic, _ := follower.Topic("main")
+	defer topic.Close()
 	for event, err := range topic.Watch(ctx, "") { // the current keys, then every change
 		switch {
 		case err != nil:

@@ -18,12 +18,15 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
@@ -188,7 +191,8 @@ func (n *simulation) run(f func(context.Context) error) {
 func (n *simulation) follow(out *output) {
 	h, ps := n.host(crypto.Secp256k1)
 	node := *host.InfoFromHost(n.hosts[1])
-	n.run(func(ctx context.Context) error { return follow(ctx, h, ps, "example", node, out) })
+	link := invite.Link{Network: "example", Topic: "main", Peers: []peer.AddrInfo{node}}.String()
+	n.run(func(ctx context.Context) error { return follow(ctx, link, subscriber.Config{Host: h, PubSub: ps}, out) })
 }
 
 func (n *simulation) set(node int, key, value string) {

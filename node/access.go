@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+	"github.com/p2pnode/p2pnode/node/internal/replication"
 )
 
 // makeGate creates the gate, if the network has authorities.
@@ -131,7 +132,7 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	case len(list.Authorities) == 0 && list.Refused:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
 			fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
-			fmt.Sprintf("start it with --invite; or set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
+			fmt.Sprintf("start it with --invite, or with --link to read a published topic; or set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
 	case len(list.Authorities) == 0:
 		return nil
 	case !list.Held && !list.Refused:
@@ -152,6 +153,14 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	})
 }
 
+// accessOrReaderProblems is accessProblems, except that a refused reader is not told to ask for a grant.
+func (n *Node) accessOrReaderProblems(list replica.AccessList) []feature.Problem {
+	if c := n.replica.Contacts()[0]; list.Refused && c.Reader {
+		return []feature.Problem{feature.Fail(CodeNotAdmitted, c.String(), replication.ContactProblem(c).Hint)}
+	}
+	return n.accessProblems(list)
+}
+
 // reportAccess adds this node's standing in a network with authorities.
 func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	list, err := n.replica.Access(ctx)
@@ -159,7 +168,7 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	if n.replica.IsReader() {
 		c.Detail = "a reader, not a member; published topics: " + strings.Join(n.gate.List().Published(), ", ")
 	}
-	for _, p := range n.accessProblems(list) {
+	for _, p := range n.accessOrReaderProblems(list) {
 		r.AddProblems(p)
 		c = p.Check(c.Name)
 	}
@@ -171,12 +180,13 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 
 // checkAdmitted fails the readiness of a node that the network does not admit.
 func (n *Node) checkAdmitted(ctx context.Context, r *feature.Report) error {
-	if n.replica.Contacts()[0].State != replica.ContactNotAdmitted {
+	state := n.replica.Contacts()[0].State
+	if lacksList := !n.gate.Admits(n.info.ID); state != replica.ContactNotAdmitted && !lacksList {
 		return nil
 	}
 	list, err := n.replica.Access(ctx)
 	c := feature.Check{Name: "access", Status: CheckFail, Detail: "the node has only just been admitted"}
-	for _, p := range n.accessProblems(list) {
+	for _, p := range n.accessOrReaderProblems(list) {
 		c.Detail, c.Hint = p.Detail, p.Hint
 	}
 	r.Add(c)

@@ -11,13 +11,14 @@ import (
 )
 
 // Effective returns the configuration with which New runs a node. It replaces each HOST[:PORT] among the addresses to
-// listen on and to announce with multiaddrs. It also adjusts State.Keep and State.MaxMemory, as their documentation
+// listen on and to announce with multiaddrs, and applies Network.Link. It also adjusts State.Keep and State.MaxMemory, as their documentation
 // says, if they have the values of DefaultConfig and are not listed in Explicit.
 func (c *Config) Effective() Config {
 	e := c.withMultiaddrs()
+	e.applyLink()
 	initial := DefaultConfig(c.Profile).State
 	suited := initial
-	if c.IsPrivate() { // only members can write, whatever the profile
+	if e.IsPrivate() { // only members can write, whatever the profile
 		suited = DefaultConfig(ProfileLAN).State
 	}
 	if c.State.Keep == initial.Keep && !slices.Contains(c.Explicit, "state.keep") {

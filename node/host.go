@@ -34,7 +34,7 @@ func (c *Config) connLimits() (low, high int) {
 }
 
 // makeHost creates the libp2p host. It must listen on every configured address unless listen_strict is false.
-func (n *Node) makeHost(key crypto.PrivKey) error {
+func (n *Node) makeHost(key crypto.PrivKey, extra ...libp2p.Option) error {
 	if err := n.resolveNetwork(key); err != nil {
 		return err
 	}
@@ -83,6 +83,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		libp2p.Peerstore(known),
 		libp2p.ListenAddrs(listen...),
 		secured,
+		libp2p.ChainOptions(extra...),
 		browsers,
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),

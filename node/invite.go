@@ -43,6 +43,7 @@ func (c *Config) NetworkFiles() (record string, data []string) {
 func (c *Config) network(self peer.ID) (admission.Network, error) {
 	return admission.Resolve(admission.Settings{
 		Dir: c.DataDir, Name: c.Network.Name, Authorities: c.Network.Authorities, Private: c.Network.Private, Invite: c.Network.Invite,
+		Link: c.Network.Link,
 	}, self)
 }
 
@@ -122,17 +123,23 @@ type InviteOptions struct {
 // CreateInvite returns a token with which nodes and followers can join. This node must be an authority, and must run when they do.
 // Errors: an *Error with CodeValidation, CodeNameTaken or CodeReadOnlyNotEnforced, and those of replica.Replica.EditAccess.
 func (n *Node) CreateInvite(ctx context.Context, o InviteOptions) (invite.Token, error) {
-	reach, err := n.Reach(ctx)
+	addrs, err := n.memberAddrs(ctx)
 	if err != nil {
 		return invite.Token{}, err
 	}
+	token, err := n.admission.Create(ctx, admission.Options(o), addrs)
+	return token, public(err)
+}
+
+// memberAddrs returns the addresses that each member advertises, chosen ones first.
+func (n *Node) memberAddrs(ctx context.Context) (map[peer.ID][]multiaddr.Multiaddr, error) {
+	reach, err := n.Reach(ctx)
 	addrs := map[peer.ID][]multiaddr.Multiaddr{}
 	for id, r := range reach {
 		addrs[id] = addrrank.ChosenFirst(r.Addrs, r.IPs, len(r.Addrs))
 	}
 	addrs[n.info.ID] = n.ownAddrs()
-	token, err := n.admission.Create(ctx, admission.Options(o), addrs)
-	return token, public(err)
+	return addrs, err
 }
 
 // RevokeInvite makes the invite with the given invite.ID admit no more peers. Its members stay. Errors: an *Error with CodeNotFound,

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
@@ -70,7 +71,8 @@ type Options struct {
 	API     string       // the address of the API, written to the lock file
 	Work    *WorkOptions // Go code that jobs can run; nil for none
 
-	keySource io.Reader // of a new identity; tests set it, and nil means crypto/rand
+	keySource   io.Reader       // of a new identity; tests set it, and nil means crypto/rand
+	hostOptions []libp2p.Option // tests set it to simulate the network
 }
 
 // Node is a p2pnode node. Create it with Start, or with New and then Run. Its other methods are safe for concurrent use from
@@ -165,7 +167,7 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 	if err != nil {
 		return n, err
 	}
-	if err = n.makeHost(key); err != nil {
+	if err = n.makeHost(key, opts.hostOptions...); err != nil {
 		return n, err
 	}
 	return n, n.makeComponents()
@@ -287,7 +289,7 @@ func (n *Node) makeComponents() error {
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.pubsub.Inspector
 	cfg.Gate, cfg.KeepNonMember = n.gate, n.usesAsServer
 	cfg.MaxReaders, cfg.ReaderRate = n.cfg.Network.MaxReaders, n.cfg.Network.ReaderRate<<20
-	cfg.AwaitGrant = n.admission.Token != nil
+	cfg.AwaitGrant, cfg.Reader = n.admission.Token != nil, n.cfg.Network.Link != ""
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
 	}

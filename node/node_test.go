@@ -44,7 +44,13 @@ type running struct {
 
 func start(t testing.TB, cfg Config) *running {
 	t.Helper()
-	n, err := New(cfg, Options{Version: "test", keySource: testseed.Reader(t)})
+	return startWith(t, cfg, Options{})
+}
+
+func startWith(t testing.TB, cfg Config, opts Options) *running {
+	t.Helper()
+	opts.Version, opts.keySource = "test", testseed.Reader(t)
+	n, err := New(cfg, opts)
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -22,6 +22,7 @@ import (
 // If the settings are invalid, nothing changes and the error is an *Error. The other errors are those of SetTags.
 func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = n.callerError(public(err)) }()
+	cfg.applyLink()
 	next := n.cfg
 	next.Node.Tags, next.Network.Bootstrap, next.Work = maps.Clone(cfg.Node.Tags), slices.Clone(cfg.Network.Bootstrap), cfg.Work
 	next.Services = cfg.Services

@@ -128,6 +128,7 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 		}
 	}
 	v.announce(c)
+	v.link(c)
 	v.browsers(c)
 	v.servers("network.static_relays", c.StaticRelays, maxStaticRelays)
 	v.servers("network.rendezvous", c.Rendezvous, maxRendezvous)

@@ -13,7 +13,7 @@ func (a *app) accessPublishCommand() *cobra.Command {
 		Use:   "publish TOPIC",
 		Short: "Let any peer read a topic",
 		Long: `Let any peer read the keys and events of a topic. Only members can write them. Run this on an authority; every
-member that holds the topic then serves it.
+member that holds the topic then serves it. The last line of the output is the topic's link, as from 'p2pnode link'.
 
 Use a topic of its own: one that holds jobs, services, locks, rings or gauges cannot be published, nor can members.`,
 		Args: exactArgs("TOPIC"),
@@ -47,6 +47,9 @@ func (a *app) changePublished(result string) func(*cobra.Command, []string) erro
 				a.printf("topic %s %s\n", args[0], result)
 			default:
 				a.printf("topic %s %s (no change)\n", args[0], result)
+			}
+			if done.Link != "" && !a.quiet {
+				a.showLink(done.Link)
 			}
 			return nil
 		})

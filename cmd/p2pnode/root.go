@@ -23,7 +23,7 @@ const overview = `p2pnode: set a key or submit work on any node, and every node 
 Node      run  stop  reload  init  id  tags  topics  handlers
 Status    status  health  events  wait
 Network   ui  peers  members  ping  rtt  query  netcheck
-Access    access invite|ls|grant|retire|revoke|forget|log
+Access    access invite|ls|grant|retire|revoke|forget|log  link
 State     state set|get|del|ls|watch|history|revert|info|digest
 Files     state apply|export|import|verify
 Tokens    token create|ls|revoke
@@ -87,7 +87,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
 	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), withLs(a.tagsCommand()), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), withLs(a.handlersCommand()), a.waitCommand())
-	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand(), a.apiTokenCommand())
+	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand(), a.linkCommand(), a.apiTokenCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.serviceCommand(), a.ringCommand())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
 )
@@ -16,6 +17,7 @@ import (
 func (a *app) stateLsCommand() *cobra.Command {
 	var o api.ListOptions
 	var sort string
+	var userKeys bool
 	c := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List keys",
@@ -23,7 +25,8 @@ func (a *app) stateLsCommand() *cobra.Command {
 
 An owner shown as "a via b" means that a wrote the key and b adopted it after a died or left.
 
-The table leaves out the keys in which jobs are stored, unless PREFIX begins with work/. --json and --quiet always list them.`,
+The table leaves out the keys in which jobs are stored, unless PREFIX begins with work/. --json and --quiet list them,
+unless --user-keys is given.`,
 		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			order, ok := entryOrders[sort]
@@ -37,6 +40,9 @@ The table leaves out the keys in which jobs are stored, unless PREFIX begins wit
 				entries, err := listEntries(ctx, node, o)
 				if err != nil {
 					return err
+				}
+				if userKeys && !gossipstate.Internal(o.Prefix+"/") {
+					entries = slices.DeleteFunc(entries, func(e api.Value) bool { return gossipstate.Internal(e.Key) })
 				}
 				slices.SortStableFunc(entries, order)
 				if a.json {
@@ -62,7 +68,12 @@ The table leaves out the keys in which jobs are stored, unless PREFIX begins wit
 	c.Flags().BoolVar(&o.LiveOwners, "live", false, "list only keys whose writer is alive or suspect")
 	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "list only shared keys whose writer is gone and that no node has adopted")
 	c.Flags().StringVar(&sort, "sort", "key", "sort order: key, updated (newest first) or size (largest first)")
+	userKeysFlag(c, &userKeys)
 	return c
+}
+
+func userKeysFlag(c *cobra.Command, value *bool) {
+	c.Flags().BoolVar(value, "user-keys", false, "leave out p2pnode's own keys under work/ and ~/.p2pnode/, unless PREFIX asks for them")
 }
 
 // withoutJobKeys removes the keys of jobs from entries, unless prefix asks for them, and says how many it removed.

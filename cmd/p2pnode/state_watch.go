@@ -62,6 +62,7 @@ Any other watch exits with 3 when the node stops.`,
 	c.Flags().BoolVar(&o.Initial, "initial", false, "print the existing keys first")
 	c.Flags().BoolVar(&o.Exact, "exact", false, "watch only the key PREFIX itself, and no longer ones")
 	c.Flags().BoolVar(&o.SkipUnchanged, "skip-unchanged", false, "skip writes that leave the value as it is, such as renewals of a TTL")
+	userKeysFlag(c, &o.UserKeys)
 	debounceFlag(c, &quiet)
 	return a.reconnectFlag(c)
 }

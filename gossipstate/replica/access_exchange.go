@@ -21,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
@@ -166,10 +167,8 @@ func (r *Replica) requestLists(ctx context.Context, c network.Conn) (refused boo
 	versions := r.gate.peerVersions(c)
 	for asks := 0; asks < listAsks; {
 		changed, partial, err := r.askList(ctx, c)
-		readsThere := r.IsReader() && r.offersFeed(c) // then the feed stream tells whether it is served
-		if refused = closedAsNonMember(err); refused && !readsThere {
-			by, _ := linkID(c.RemotePeer())
-			r.do(ctx, func(t *loop) { t.RefusedBy(by, versions.Load()) })
+		if refused = closedAsNonMember(err); refused {
+			r.do(ctx, func(t *loop) { t.listsRefused(c.RemotePeer(), versions.Load()) })
 		}
 		if partial {
 			continue
@@ -179,6 +178,15 @@ func (r *Replica) requestLists(ctx context.Context, c network.Conn) (refused boo
 		}
 	}
 	return refused
+}
+
+// listsRefused handles a peer that has said that this node is not a member. versions are those of holder.RefusedBy.
+func (t *loop) listsRefused(p peer.ID, versions *[]wire.Want) {
+	if !t.asksFeedOf(p) {
+		by, _ := linkID(p)
+		t.feed.published = nil
+		t.RefusedBy(by, versions)
+	}
 }
 
 // settleReader reports whether c needs no exchange, because its peer is a reader or has been sent to other members.
@@ -204,7 +212,7 @@ func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 	switch {
 	case why == "over_rate", why == "referred":
 		code = network.ConnRateLimited
-	case !r.gate.holdsList():
+	case !r.gate.holdsList(), r.IsReader():
 		code = network.ConnNoError // this node does not know who is a member
 	}
 	if why == "not_member" && code == network.ConnGated && r.refusals.Allow() {
@@ -295,7 +303,11 @@ func closedAsNonMember(err error) bool {
 }
 
 // notAdmitted returns the error of a host that the network refuses.
-func (r *Replica) notAdmitted() error {
+func (t *loop) notAdmitted() error {
+	r := t.r
+	if t.wantsFeed() {
+		return r.notPublished(r.Topics(), t.feed.published)
+	}
 	if _, err := OwnerOf(r.host.ID()); err != nil {
 		return fmt.Errorf("%w: network %q admits only members, and a member needs an Ed25519 key, which %s does not have",
 			ErrNotAdmitted, r.cfg.Network, r.host.ID())

@@ -14,6 +14,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
@@ -87,6 +88,9 @@ type Config struct {
 	// bootstrap peers. empty is whether the Store has never had the network's state. The replica calls it often, from
 	// one goroutine, so it must not block. If it is nil, a node that knows no members is current after FirstSync.
 	ExpectsPeers func(empty bool) bool
+	// Peers are nodes that a Follower or a reader dials until one of them, or a member that it has learnt, is current. It uses
+	// one at first. An entry without ID stands for whichever peer answers: see bootstrap.ParseSeeds. Members ignore Peers.
+	Peers []peer.AddrInfo
 	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
 	// AdvertiseAddrs publishes the host's addresses as Description.Addrs and keeps them up to date, so that other members can list them
@@ -107,6 +111,9 @@ type Config struct {
 	// AwaitGrant keeps a node that has never been admitted from becoming a reader of its published topics. Set it while
 	// the node redeems an invite. Default false.
 	AwaitGrant bool
+	// Reader means that the host is meant to read published topics, and expects no grant. A refusal is explained accordingly.
+	// A Follower then also uses a pubsub that was not created on Gate.Guard, but forwards nothing on it. Default false.
+	Reader bool
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
 	// connections that it has no room for. With the default, false, it never closes a connection.
 	OwnsHost bool
@@ -158,6 +165,9 @@ func (c *Config) Validate() error {
 		case slices.Contains(c.Topics[:i], topic):
 			faults = append(faults, fmt.Errorf("topic %q is listed twice", topic))
 		}
+	}
+	if slices.ContainsFunc(c.Peers, func(p peer.AddrInfo) bool { return p.ID == "" && len(p.Addrs) == 0 }) {
+		faults = append(faults, errors.New("an entry of Peers has neither an ID nor an address"))
 	}
 	faults = append(faults,
 		inRange("anti-entropy interval", c.AntiEntropy, time.Second, 10*time.Minute),

@@ -29,7 +29,8 @@ const (
 	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current.
 	// A Replica is also cut off while it lacks state that exceeds its memory budget or its limits: see Contact.Err.
 	ContactCutOff ContactState = "cut-off"
-	// ContactNotAdmitted means that the node is not a member of a network with authorities.
+	// ContactNotAdmitted means that a node or the access list has said that this node is not a member of a network with
+	// authorities, or that a reader's topic is not published. A node that has heard neither is ContactSyncing.
 	ContactNotAdmitted ContactState = "not-admitted"
 )
 
@@ -42,8 +43,11 @@ type Contact struct {
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
-	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff.
+	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, or if a reader's topic is not
+	// published.
 	Err error `json:"-"`
+	// Reader reports whether the node reads published topics, or tries to, and so cannot change who is a member.
+	Reader bool `json:"-"`
 	// WasCurrent reports whether the topic has been current in this process. Until then the node may show older values
 	// than its previous process did, since a crash loses the changes that it had received last.
 	WasCurrent bool `json:"-"`
@@ -162,14 +166,19 @@ func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
 	return fmt.Errorf("%w of topic %s, because its state.max_memory is full (replica.Config.MaxMemory in Go)", errIncomplete, topic)
 }
 
-// publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower, or nil.
-func (r *Replica) publishContacts(h *holder.Holder, fault error) {
+// publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower or
+// reader, or nil.
+func (r *Replica) publishContacts(h *holder.Holder, fault error, reader bool) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
 	for name, result := range h.Contacts() {
 		c := Contact{Topic: name, State: contactStates[result.State], Empty: h.Empty(name), Last: result.Last, Err: fault}
-		if result.Incomplete && fault == nil {
+		switch c.Reader = reader; {
+		case fault != nil:
+		case result.Incomplete:
 			c.Err = r.incompleteError(h, name)
+		case c.State == ContactNotAdmitted && h.Reads():
+			c.Err = r.notPublished([]string{name}, h.Access().Published())
 		}
 		if fault != nil && c.State == ContactCurrent {
 			c.State = ContactSyncing

@@ -196,7 +196,7 @@ func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	t.Cleanup(func() { h.Close() })
 	cfg := DefaultConfig("test")
 	change(&cfg)
-	r, err := newReplica(h, nil, cfg)
+	r, err := newReplica(h, nil, cfg, false)
 	require.NoError(t, err)
 	r.prober.Timeout = time.Minute // long enough for a busy machine
 	return r, h

@@ -149,19 +149,25 @@ func (d driver) AccessChanged(old *gossipstate.Access) {
 }
 
 func (d driver) RefusalBegan() {
-	if r := d.t.r; r.follows {
-		r.log.Warn("this follower is not admitted", "error", r.notAdmitted())
-	} else {
-		r.log.Warn("this node is not admitted; until it is, no other node receives its writes", "error", r.notAdmitted())
+	switch log, err := d.t.r.log, d.t.notAdmitted(); {
+	case d.t.wantsFeed():
+		log.Warn("this reader is not admitted", "error", err)
+	case d.t.r.follows:
+		log.Warn("this follower is not admitted", "error", err)
+	default:
+		log.Warn("this node is not admitted; until it is, no other node receives its writes", "error", err)
 	}
 }
 
 func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now time.Time) {
 	var fault error
-	if d.t.r.follows {
-		fault = d.t.followerFault(now)
+	switch t := d.t; {
+	case t.r.follows:
+		fault = t.followerFault(now)
+	case t.IsRefused() && t.wantsFeed():
+		fault = t.notAdmitted()
 	}
-	d.t.r.publishContacts(d.t.Holder, fault)
+	d.t.r.publishContacts(d.t.Holder, fault, d.t.wantsFeed())
 	d.t.r.clock.compare(neighbours, alone)
 }
 

@@ -35,21 +35,20 @@ func ExampleSubscribe() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	follower, err := replica.Subscribe(h, ps, replica.DefaultConfig("example-app"))
+	cfg := replica.DefaultConfig("example-app")
+	cfg.Peers = []peer.AddrInfo{{ID: alice.ID(), Addrs: alice.Addrs()}}
+	follower, err := replica.Subscribe(h, ps, cfg)
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer follower.Close()
 	go follower.Run(ctx)
-	if err := h.Connect(ctx, peer.AddrInfo{ID: alice.ID(), Addrs: alice.Addrs()}); err != nil {
-		log.Fatal(err)
-	}
 
 	topic, err := follower.Topic("main")
 	if err != nil {
 		log.Fatal(err)
 	}
-	for event, err := range topic.Watch(ctx, "") {
+	for event, err := range topic.UserKeys().Watch(ctx, "") {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for event, err := range topic.Watch(ctx, "") {
+	for event, err := range topic.UserKeys().Watch(ctx, "") {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -4,7 +4,9 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -13,12 +15,19 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // feedPause is the shortest time between two rounds of syncs. Guess.
 const feedPause = 250 * time.Millisecond
+
+// feedState is what the feed streams of a reader have shown.
+type feedState struct {
+	fetching  bool     // a member has accepted the stream that is running
+	published []string // according to the member that has refused this node last; nil if it named none
+}
 
 // IsReader reports whether this node reads published topics without being a member. It then refuses all writes.
 func (r *Replica) IsReader() bool { return r.gate.IsReader(r.host.ID()) }
@@ -77,7 +86,7 @@ func (r *Replica) offersFeed(c network.Conn) bool {
 
 // readFeed runs one feed stream.
 func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, err error) {
-	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	open := network.WithNoDial(network.WithAllowLimitedConn(ctx, syncService), syncService)
 	stream, err := r.bare.NewStream(open, p, r.feedProtocol())
@@ -95,7 +104,10 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 		return g, err
 	}
 	id, _ := linkID(p) // no list names the zero ID
-	if err := r.do(ctx, func(t *loop) { s.Sync = t.NewSync(id) }); err != nil {
+	if err := r.do(ctx, func(t *loop) {
+		s.Sync, t.feed.fetching = t.NewSync(id), true
+		t.redial.stopDialling()
+	}); err != nil {
 		return g, err
 	}
 	return g, s.ReadFeed(ctx)
@@ -103,11 +115,14 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 
 func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	id, _ := linkID(p)
+	t.feed.fetching = false
 	if err != nil || g.Status != session.StatusReader || !t.r.isConnected(p) {
 		t.r.log.Debug("cannot read the published topics", "peer", p, "status", g.Status, "error", err)
 		t.LoseSource(id)
 	}
-	if g.Status == session.StatusRefused && t.Reads() {
+	if g.Status == session.StatusRefused && t.MayRead() {
+		invalid := func(name string) bool { return wire.CheckName("", name) != nil }
+		t.feed.published = slices.DeleteFunc(g.Topics[:min(len(g.Topics), wire.MaxTopics)], invalid)
 		t.RefusedBy(id, nil)
 	}
 	if g.Status == session.StatusReader || g.Status == session.StatusFull {
@@ -117,19 +132,47 @@ func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	if t.HasRead() {
 		t.noteFirstSync()
 	}
+	if err != nil && !t.r.isConnected(p) {
+		t.connectionLost(p) // a relay may have ended the connection in the middle of a transfer
+	}
 }
 
 // rememberReferrals adds the members that a greeting names to those that this node dials when it is not served.
 func (t *loop) rememberReferrals(texts []string) {
 	named := map[peer.ID][]multiaddr.Multiaddr{}
 	for _, text := range texts[:min(len(texts), maxReferred*maxReferAddrs)] {
-		if member, err := peer.AddrInfoFromString(text); err == nil && member.ID != t.redial.known[0].ID {
+		if member, err := peer.AddrInfoFromString(text); err == nil {
 			named[member.ID] = append(named[member.ID], member.Addrs...)
 		}
 	}
 	for id, addrs := range named {
-		t.redial.remember(peer.AddrInfo{ID: id, Addrs: t.r.prober.Dialable(id, addrs)})
+		if known := t.redial.known.find(id); known != nil && known.chosen {
+			continue
+		}
+		if addrs = t.r.prober.Dialable(id, addrs); len(addrs) > 0 {
+			t.redial.remember(peer.AddrInfo{ID: id, Addrs: addrs})
+		}
 	}
+}
+
+// asksFeedOf reports whether the feed stream decides if p serves this node. p then refuses the streams of members, and
+// that says nothing about the published topics.
+func (t *loop) asksFeedOf(p peer.ID) bool {
+	return t.MayRead() && t.r.speaks(p, t.r.feedProtocol())
+}
+
+// wantsFeed reports whether the advice for a reader applies to this node, and not that for a member.
+func (t *loop) wantsFeed() bool {
+	return t.Reads() || (t.MayRead() && (t.r.cfg.Reader || len(t.feed.published) > 0))
+}
+
+// notPublished returns the error of a reader that wants topics, of which none is published.
+func (r *Replica) notPublished(topics, published []string) error {
+	advice := "ask its operator to publish it, or for a new link"
+	if len(published) > 0 {
+		advice = "the published topics are: " + strings.Join(published, ", ")
+	}
+	return fmt.Errorf("%w: network %q does not publish topic %s; %s", ErrNotAdmitted, r.cfg.Network, strings.Join(topics, " or "), advice)
 }
 
 // updateReading removes the links of a node that has become a reader, and creates those of one that has become a

@@ -19,7 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -69,6 +69,26 @@ func (r *Replica) stopServing() []network.Conn {
 	return r.readers.Remove(func(*readers.Slot) bool { return true })
 }
 
+// handleAccess serves the access stream. A member also answers the feed stream while it does not announce it, because
+// the greeting is the only refusal that every client can tell from a lost connection.
+func (r *Replica) handleAccess(tasks *tasks) {
+	matches := func(id protocol.ID) bool {
+		return id == r.accessProtocol() || (id == r.feedProtocol() && r.isListedMember())
+	}
+	r.bare.SetStreamHandlerMatch(r.accessProtocol(), matches, tasks.handler(func(ctx context.Context, s network.Stream) {
+		if s.Protocol() == r.feedProtocol() {
+			r.serveFeed(ctx, s)
+		} else {
+			r.serveList(ctx, s)
+		}
+	}))
+}
+
+// isListedMember reports whether this node holds the whole access list, and is a member by it.
+func (r *Replica) isListedMember() bool {
+	return !r.follows && !r.IsReader() && r.gate.holdsList() && r.gate.Admits(r.host.ID())
+}
+
 // serveFeed handles a feed stream, which any peer may open.
 func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 	defer r.feedStreams.Add(-1)
@@ -77,7 +97,7 @@ func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 		stream.Reset()
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	defer resetWith(ctx, stream)()
 	if err := r.answerFeed(ctx, stream); !errors.Is(err, io.EOF) {
@@ -91,7 +111,7 @@ func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 // answerFeed answers requests until the peer closes the stream, and then returns io.EOF.
 func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 	count := func(direction string, n int) { r.counters.add(CountReaderBytes, direction, uint64(n)) }
-	f, err := session.NewFramer(stream, "p2pnode.feed", policy.SyncTimeout, count)
+	f, err := session.ServeFeed(ctx, stream, count)
 	if err != nil {
 		return err
 	}
@@ -111,9 +131,15 @@ func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 		r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.referred = greeting.Status == session.StatusFull })
 		return err
 	}
+	if err == nil {
+		err = r.answerRequest(ctx, f, &request, size)
+	}
+	if request.Hello.Paced {
+		f.Acknowledge()
+	}
 	for err == nil {
-		if err = r.answerRequest(ctx, f, &request, size); err == nil {
-			request, size, err = session.ReadRequest(f)
+		if request, size, err = session.ReadRequest(f); err == nil {
+			err = r.answerRequest(ctx, f, &request, size)
 		}
 	}
 	return err
@@ -165,8 +191,8 @@ func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHel
 	case r.gate.Admits(c.RemotePeer()):
 		return session.Greeting{Status: session.StatusMember}, nil
 	case len(published) == 0:
-		return session.Greeting{Status: session.StatusRefused}, nil
-	case slices.ContainsFunc(published, r.hasTopic) && r.addReader(c, true):
+		return session.Greeting{Status: session.StatusRefused, Topics: r.gate.List().Published()}, nil
+	case r.gate.server() != nil && slices.ContainsFunc(published, r.hasTopic) && r.addReader(c, true):
 		g.Status = session.StatusReader
 	default:
 		g.Status = session.StatusFull

@@ -1,148 +1,264 @@
-// This file keeps a follower connected to a member that is current.
+// This file keeps a follower or reader connected to a member that is current. While it is not, a bootstrap.Dialer runs for
+// each node that it knows.
 
 package replica
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
-	madns "github.com/multiformats/go-multiaddr-dns"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Limits of a follower's redials. All are guesses.
+// All are guesses.
 const (
-	redialMin   = time.Second // first delay between attempts; it doubles up to redialMax
-	redialMax   = 30 * time.Second
-	redialKnown = 8   // nodes whose addresses are remembered
-	redialExtra = 2   // members that an attempt dials besides known nodes, which may be full, gone or cut off
-	maxNamed    = 256 // dialled peers whose DNS names are kept until it is known whether they are nodes
-	maxNames    = 8   // addresses with a DNS name, for each peer
+	maxKnown     = 8 // nodes whose addresses are remembered, besides Config.Peers
+	maxGuesses   = 4 // other peers that are dialled at a time
+	dialsInRound = 3 // known nodes that one round begins to dial
+
+	redialMin   = 250 * time.Millisecond
+	redialMax   = 1500 * time.Millisecond // so that a node that returns is found within 2 s
+	redialSpare = 30 * time.Second        // the longest delay for a node that keeps closing the connection
 )
 
-// dialledNames records the DNS names under which the host has dialled peers. Identify replaces them in the peerstore
-// with the addresses that the peer has at that moment.
-type dialledNames struct {
-	network.NotifyBundle
-	byPeer addrCache
+// knownRecord names the known nodes among the local records of the store.
+const knownRecord = "known-nodes"
+
+// target is a peer that may be dialled.
+type target struct {
+	info   peer.AddrInfo
+	given  []multiaddr.Multiaddr // its addresses in Config.Peers, which are never dropped
+	chosen bool                  // the application has given it, or has connected to it first; it is never dropped
+	stop   context.CancelFunc    // nil unless it is being dialled
 }
 
-// addrCache hides the generic type of an LRU cache, whose methods every importing package would otherwise compile again.
-type addrCache interface {
-	Add(peer.ID, []multiaddr.Multiaddr) bool
-	Get(peer.ID) ([]multiaddr.Multiaddr, bool)
-}
-
-// watchDials starts to record the names. Pass the result to StopNotify to end that.
-func watchDials(h host.Host) *dialledNames {
-	d := &dialledNames{}
-	d.byPeer, _ = lru.New[peer.ID, []multiaddr.Multiaddr](maxNamed) // fails only for a size below 1
-	d.ConnectedF = func(_ network.Network, c network.Conn) {
-		names := namesAmong(h.Peerstore().Addrs(c.RemotePeer()))
-		if c.Stat().Direction == network.DirOutbound && len(names) > 0 {
-			d.byPeer.Add(c.RemotePeer(), names)
-		}
+func (t *target) stopDialling() {
+	if t.stop != nil {
+		t.stop()
+		t.stop = nil
 	}
-	h.Network().Notify(d)
-	return d
 }
 
-func namesAmong(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	names := multiaddr.FilterAddrs(addrs, madns.Matches)
-	return names[:min(len(names), maxNames)]
+// targets lists the oldest first.
+type targets []*target
+
+func (ts targets) find(p peer.ID) *target {
+	if i := slices.IndexFunc(ts, func(t *target) bool { return t.info.ID == p }); i >= 0 {
+		return ts[i]
+	}
+	return nil
 }
 
-// redialer decides when a follower that is not current dials, and whom.
+func (ts *targets) remove(t *target) {
+	t.stopDialling()
+	*ts = slices.DeleteFunc(*ts, func(other *target) bool { return other == t })
+}
+
+// add appends t, and drops the oldest target if more than limit are not chosen.
+func (ts *targets) add(t *target, limit int) {
+	*ts = append(*ts, t)
+	if others := slices.DeleteFunc(slices.Clone(*ts), func(t *target) bool { return t.chosen }); len(others) > limit {
+		ts.remove(others[0])
+	}
+}
+
+// redialer holds the peers that a follower dials.
 type redialer struct {
-	known   []peer.AddrInfo // nodes to which the host has been connected, in the order in which it met them
-	next    time.Time       // earliest time of the next attempt
-	backoff time.Duration
+	known   targets // Config.Peers, and the nodes that this or an earlier process has met or been referred to
+	guesses targets // members from the state, and peers that the application has tried to reach
+
+	metNode bool      // this process has been connected to a node of the network
+	next    time.Time // the earliest time of the next round; zero before the first
+	stored  []byte    // the knownRecord
 }
 
-// remember records the present addresses of a node, and keeps its names. The first node is never dropped, because the
-// application has chosen it.
-func (d *redialer) remember(node peer.AddrInfo) {
-	if i := slices.IndexFunc(d.known, func(k peer.AddrInfo) bool { return k.ID == node.ID }); i >= 0 {
-		d.known[i].Addrs = multiaddr.Unique(append(node.Addrs, namesAmong(d.known[i].Addrs)...))
+// remember records the present addresses of a node, and keeps its names.
+func (d *redialer) remember(node peer.AddrInfo) *target {
+	t := d.known.find(node.ID)
+	if t == nil {
+		t = &target{}
+		d.known.add(t, maxKnown)
+	}
+	t.info = peer.AddrInfo{ID: node.ID, Addrs: multiaddr.Unique(slices.Concat(node.Addrs, t.given, namesAmong(t.info.Addrs)))}
+	return t
+}
+
+func (d *redialer) stopDialling() {
+	for _, t := range slices.Concat(d.known, d.guesses) {
+		t.stopDialling()
+	}
+	d.guesses = nil
+}
+
+// loadKnown begins with Config.Peers and the nodes that an earlier process has stored.
+func (t *loop) loadKnown() {
+	d := &t.redial
+	for _, given := range t.r.cfg.Peers {
+		if same := d.known.find(given.ID); same != nil && given.ID != "" {
+			given.Addrs = slices.Concat(same.given, given.Addrs)
+			d.known.remove(same)
+		}
+		d.known = append(d.known, &target{info: given, given: given.Addrs, chosen: true})
+	}
+	t.rng.Shuffle(len(d.known), func(i, j int) { d.known[i], d.known[j] = d.known[j], d.known[i] }) // spreads the load
+	var nodes []peer.AddrInfo
+	if d.stored, _ = t.Disk.Record(knownRecord); json.Unmarshal(d.stored, &nodes) != nil {
+		return // a damaged record is treated like a missing one
+	}
+	for _, node := range nodes {
+		d.remember(node)
+	}
+}
+
+// saveKnown stores the known nodes if they have changed. The next call retries a failure.
+func (t *loop) saveKnown() {
+	if t.r.store == nil {
 		return
 	}
-	if len(d.known) == redialKnown {
-		d.known = slices.Delete(d.known, 1, 2)
+	var nodes []peer.AddrInfo
+	for _, known := range t.redial.known {
+		if known.info.ID != "" {
+			nodes = append(nodes, known.info)
+		}
 	}
-	d.known = append(d.known, node)
-}
-
-// due reports whether to dial now. The backoff starts over only after the follower has been served for some time, so
-// that a node which accepts it and drops it at once is not dialled in a loop.
-func (d *redialer) due(served bool, now time.Time) bool {
-	if served && now.Sub(d.next) > redialMax {
-		d.backoff = 0
+	record, err := json.Marshal(nodes)
+	if err == nil && !bytes.Equal(record, t.redial.stored) && t.Disk.SetRecord(knownRecord, record) == nil {
+		t.redial.stored = record
 	}
-	if served || len(d.known) == 0 || now.Before(d.next) {
-		return false
-	}
-	d.backoff = min(max(2*d.backoff, redialMin), redialMax)
-	d.next = now.Add(d.backoff)
-	return true
 }
 
 // rememberNode records the addresses of the node p. The peerstore would drop them soon after a disconnection.
 func (t *loop) rememberNode(p peer.ID) {
 	h := t.r.host
-	var names []multiaddr.Multiaddr
-	if t.r.follows {
-		names, _ = t.r.dialled.byPeer.Get(p)
-	}
-	node := peer.AddrInfo{ID: p, Addrs: slices.Concat(names, h.Peerstore().Addrs(p))}
+	node := peer.AddrInfo{ID: p, Addrs: slices.Concat(t.r.dialled.of(p), h.Peerstore().Addrs(p))}
 	for _, c := range h.Network().ConnsToPeer(p) {
 		if c.Stat().Direction == network.DirOutbound {
 			node.Addrs = append(node.Addrs, c.RemoteMultiaddr()) // the node may not advertise the address that reaches it
 		}
 	}
-	t.redial.remember(node)
+	if known := t.redial.remember(node); !t.redial.metNode {
+		known.chosen, t.redial.metNode = true, true
+	}
+}
+
+// redials reports whether this node looks for a member to follow by itself.
+func (t *loop) redials() bool {
+	return t.r.follows || (t.MayRead() && len(t.redial.known) > 0)
 }
 
 // maintainConnection dials other members while the connected ones cannot make a topic current.
 func (t *loop) maintainConnection(now time.Time) {
-	if unserved := t.CheckSources(now); t.redial.due(len(unserved) == 0, now) {
-		for _, target := range t.redialTargets(unserved[t.rng.IntN(len(unserved))]) {
-			t.tasks.spawn(func(ctx context.Context) { t.r.redial(ctx, target) })
+	d := &t.redial
+	if !t.redials() {
+		d.stopDialling() // a reader may have become a member
+		return
+	}
+	unserved := t.CheckSources(now)
+	if len(unserved) == 0 || t.feed.fetching {
+		d.stopDialling()
+		t.saveKnown()
+		return
+	}
+	if now.Before(d.next) {
+		return
+	}
+	count := dialsInRound
+	if isFirst := d.next.IsZero() && !d.metNode; isFirst && len(d.known) > 0 {
+		count = 1 // one node is enough, and each connection takes a reader's slot
+	} else {
+		t.guessMember(unserved[t.rng.IntN(len(unserved))])
+	}
+	d.next = now.Add(policy.MaintainEvery / 2)
+	t.guessFromPeerstore()
+	for _, known := range d.known {
+		if known.stop == nil && count > 0 {
+			t.startDialling(known)
+			count--
 		}
 	}
 }
 
-// redialTargets returns the first node, one other known node, and a few holders of topic that are not connected.
-func (t *loop) redialTargets(topic string) []peer.AddrInfo {
-	known := slices.Clone(t.redial.known)
-	targets := slices.Concat(known[:1], holder.Sample(t.rng, known[1:], 1))
-	holders := slices.DeleteFunc(slices.Clone(t.Members().State.Items()), func(m wire.Item) bool {
-		if d, _, _ := t.Members().State.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
+// guessMember dials a holder of topic at the addresses that it has published.
+func (t *loop) guessMember(topic string) {
+	if t.IsRefused() {
+		return // all members have the same list
+	}
+	members := t.Members().State
+	holders := slices.DeleteFunc(slices.Clone(members.Items()), func(m wire.Item) bool {
+		if d, _, _ := members.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
 			return true
 		}
-		return t.r.isConnected(PeerOf(m.Owner)) || t.Holding(m.Owner, topic) == holder.Lacks
+		p := PeerOf(m.Owner)
+		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.Holding(m.Owner, topic) == holder.Lacks
 	})
-	for _, member := range holder.Sample(t.rng, holders, redialExtra) {
-		targets = append(targets, peer.AddrInfo{ID: t.dialTarget(member.Owner)})
+	for _, member := range holder.Sample(t.rng, holders, maxGuesses/2) {
+		t.guess(t.dialTarget(member.Owner))
 	}
-	return targets
 }
 
-func (r *Replica) redial(ctx context.Context, target peer.AddrInfo) {
-	ctx, cancel := context.WithTimeout(ctx, openTimeout)
-	defer cancel()
-	if s, ok := r.bare.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		s.Backoff().Clear(target.ID) // the redialer has its own backoff
+// guessFromPeerstore dials the peers that the host has addresses of but has never reached, as after a failed Connect. It
+// leaves alone a host that has many, for example from a DHT.
+func (t *loop) guessFromPeerstore() {
+	if !t.r.follows || t.redial.metNode || len(t.r.cfg.Peers) > 0 {
+		return
 	}
-	if err := r.bare.Connect(ctx, target); err != nil {
-		r.log.Debug("cannot reconnect", "peer", target.ID, "error", err)
+	unreached := slices.DeleteFunc(t.r.host.Peerstore().PeersWithAddrs(), func(p peer.ID) bool {
+		return p == t.r.host.ID() || t.r.isIdentified(p) || t.redial.known.find(p) != nil
+	})
+	if len(unreached) > maxGuesses {
+		return
 	}
+	for _, p := range unreached {
+		if t.redial.guesses.find(p) == nil {
+			t.guess(p)
+		}
+	}
+}
+
+// guess dials p at its addresses in the peerstore.
+func (t *loop) guess(p peer.ID) {
+	if guess := (&target{info: t.r.host.Peerstore().PeerInfo(p)}); len(guess.info.Addrs) > 0 {
+		t.redial.guesses.add(guess, maxGuesses)
+		t.startDialling(guess)
+	}
+}
+
+// dropGuess stops dialling a peer that has turned out not to be a node.
+func (t *loop) dropGuess(p peer.ID) {
+	if guess := t.redial.guesses.find(p); guess != nil && t.r.isIdentified(p) {
+		t.redial.guesses.remove(guess)
+	}
+}
+
+func (r *Replica) isIdentified(p peer.ID) bool {
+	protocols, _ := r.host.Peerstore().GetProtocols(p) // none if p is unknown
+	return len(protocols) > 0
+}
+
+func (t *loop) startDialling(target *target) {
+	cfg := bootstrap.DefaultConfig()
+	cfg.Addrs, cfg.Resolver, cfg.Logger = []peer.AddrInfo{target.info}, hostResolves{}, t.r.log
+	cfg.MinBackoff, cfg.MaxBackoff, cfg.SpareBackoff = redialMin, redialMax, redialSpare
+	cfg.Enough = func() bool { return true } // selects SpareBackoff for a node that is full or refuses this host
+	ctx, stop := context.WithCancel(t.tasks.ctx)
+	target.stop = stop
+	t.tasks.spawn(func(context.Context) {
+		dialer, err := bootstrap.New(t.r.bare, cfg)
+		if err == nil {
+			err = dialer.Run(ctx)
+		}
+		if err != nil {
+			t.r.log.Warn("cannot dial a node", "peer", cfg.Addrs[0].ID, "error", err)
+		}
+	})
 }

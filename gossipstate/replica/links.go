@@ -128,7 +128,7 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerConnectednessChanged:
 				if e.Connectedness == network.NotConnected {
-					r.do(ctx, func(t *loop) { t.disconnected(e.Peer) })
+					r.do(ctx, func(t *loop) { t.connectionLost(e.Peer) })
 				}
 			}
 		}
@@ -146,6 +146,7 @@ func (t *loop) connected(p peer.ID) {
 		if l := t.links[p]; l != nil {
 			t.LoseSource(l.Owner)
 		}
+		t.dropGuess(p)
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
 	t.exchangeAsGuest(p, false)
@@ -174,6 +175,15 @@ func (t *loop) connected(p peer.ID) {
 func (r *Replica) speaks(p peer.ID, id protocol.ID) bool {
 	supported, err := r.host.Peerstore().FirstSupportedProtocol(p, id)
 	return err == nil && supported != ""
+}
+
+// connectionLost handles the end of the last connection to p. If that was a follower's node, it dials at once.
+func (t *loop) connectionLost(p peer.ID) {
+	t.disconnected(p)
+	if now := time.Now(); t.redials() && t.redial.known.find(p) != nil {
+		t.DecideContact(now)
+		t.maintainConnection(now)
+	}
 }
 
 // disconnected removes the link of p, unless p is connected and admitted. A reader has no links.

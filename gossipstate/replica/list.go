@@ -21,7 +21,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 		return nil, err
 	}
 	var found capture
-	if err := t.read(ctx, func(tb *loop, tt *topicState) { found = tt.capture(tb.selectRecords(tt, &o, id)) }); err != nil {
+	if err := t.read(ctx, func(tb *loop, tt *topicState) { found = tt.capture(t.selectRecords(tb, tt, &o, id)) }); err != nil {
 		return nil, err
 	}
 	values := slices.Grow([]Value(nil), len(found.records))
@@ -32,15 +32,15 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 }
 
 // selectRecords returns the records that o selects, as readers see them. owner is that of o.Owner.
-func (t *loop) selectRecords(tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
+func (t *Reader) selectRecords(l *loop, tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
 	isLive := func(owner gossipstate.ID) bool {
-		return owner == tt.Self || t.Live.Status(owner) != 0 && !t.GoneFrom(owner, tt.Name)
+		return owner == tt.Self || l.Live.Status(owner) != 0 && !l.GoneFrom(owner, tt.Name)
 	}
-	for rec := range t.candidates(tt, o, owner) {
+	for rec := range l.candidates(tt, o, owner) {
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
 			continue
 		}
-		if lifetime.IsHandover(rec.Entry.Key) {
+		if lifetime.IsHandover(rec.Entry.Key) || t.hides(rec.Entry.Key, o.Prefix) {
 			continue
 		}
 		if rec = tt.State.Visible(rec); o.Tombstones || rec.Live() {

@@ -185,11 +185,12 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		default:
 			r.counters.one(CountSync, "equal")
 		}
+		refused := closedAsNonMember(err) && !t.asksFeedOf(l.peer)
 		if closedAsNonMember(err) {
 			t.exchangeAsGuest(l.peer, true)
 		}
 		now := time.Now()
-		if t.SyncEnded(l.Link, state, err == nil, closedAsNonMember(err), now) {
+		if t.SyncEnded(l.Link, state, err == nil, refused, now) {
 			t.tasks.spawn(func(ctx context.Context) { r.runSync(ctx, l) })
 		}
 		if !t.Syncs.CaughtUp().IsZero() {

@@ -84,7 +84,7 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 		var missed uint64
 		for err == nil {
 			for e := range events {
-				if !yield(e, nil) {
+				if !t.hides(e.New.Key, prefix) && !yield(e, nil) {
 					return
 				}
 			}

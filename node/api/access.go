@@ -78,6 +78,8 @@ type AccessOutcome struct {
 	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
 	WasReadOnly bool `json:"was_read_only,omitempty" doc:"the grant has ended the peer's role read-only"`
 
+	Link string `json:"link,omitempty" doc:"after publish: the link to the topic, unless no live member holds it"`
+
 	DryRun       bool        `json:"dry_run,omitempty"`
 	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`
 	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule, and for a grant that begins or ends the role read-only"`
@@ -97,6 +99,7 @@ func (s *Server) registerAccess(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
 	huma.Register(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
 	s.registerInvites(api)
+	s.registerLink(api)
 }
 
 type changeAccessInput struct{ Body AccessChange }

@@ -25,5 +25,10 @@ func (s *Server) changePublished(ctx context.Context, c *AccessChange) (*output[
 	if err != nil {
 		return nil, s.failAccess(ctx, err, "")
 	}
+	if c.Do == "publish" && s.full != nil {
+		if link, err := s.full.Link(ctx, c.Topic); err == nil { // the topic is published even if no member holds it yet
+			out.Link = link.String()
+		}
+	}
 	return &output[AccessOutcome]{out}, nil
 }

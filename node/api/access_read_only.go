@@ -46,10 +46,9 @@ func (s *Server) explainReadOnly(e *Error) {
 		return
 	}
 	if self := s.node.Info().ID; s.isReadOnly(self) {
-		role := "read-only member"
+		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
 		if s.full.Replica().IsReader() {
-			role = "reader"
+			e.Hint = "this node is a reader: make the change on a member"
 		}
-		e.Hint = "this node is a " + role + ": use another node, or run on an authority: p2pnode access grant " + self.String()
 	}
 }

@@ -22,6 +22,8 @@ type WatchOptions struct {
 	// AwaitCurrent delays the first event until the node has been current on the topic since it started. Set it if the caller
 	// keeps values from an earlier watch: after a crash, the node may have older ones. Nodes up to release 0.4 do not wait.
 	AwaitCurrent bool
+	// UserKeys leaves out the keys in which p2pnode keeps its jobs, unless Prefix begins with work/.
+	UserKeys bool
 }
 
 // WatchState yields the changes of the topic in order, until ctx ends or the caller stops. An error ends the sequence. The end

@@ -61,7 +61,7 @@ func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 	p := contactWarning(s.fullTopic(topic))
 	switch {
 	case p == nil:
-	case p.Code == node.CodeNotAdmitted:
+	case p.Code == node.CodeNotAdmitted && !s.fullTopic(topic).Contact().Reader:
 		info := s.node.Info()
 		p.Detail = fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write",
 			info.Network)

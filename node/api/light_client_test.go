@@ -128,6 +128,16 @@ func TestLightClientWatchBeginsWithTheKeys(t *testing.T) {
 }
 
 // A key of another owner replaces a shared key, but not an owned one.
+func TestStateWatchKnowsWhichKeysAreInternal(t *testing.T) {
+	for _, key := range []string{"color", "work", "workers", "work/job", "~/mine", "~/.p2pnode/service/web"} {
+		for _, prefix := range []string{"", "work/"} {
+			watch := apiclient.NewStateWatch("main", apiclient.StateOptions{Prefix: prefix, UserKeys: true}, false)
+			_, report := watch.Take(apiclient.Event{Name: "put"}, apiclient.Entry{Key: key})
+			require.Equal(t, !gossipstate.Internal(key) || prefix != "", report, "%s under %q", key, prefix)
+		}
+	}
+}
+
 func TestStateWatchKnowsWhichKeysAreShared(t *testing.T) {
 	for _, topic := range []string{"", "main", gossipstate.Members} {
 		for _, key := range []string{"a", "~a", "work", gossipstate.OwnedPrefix + "a", gossipstate.WorkPrefix + "a"} {

@@ -71,7 +71,7 @@ var permissions = byRoute(map[permission][]string{
 	},
 	{scopeRead, allKeys}: {
 		"GET /v1/export", // its prefix selects owners, whose signed state includes all their keys
-		"GET /v1/backup", "GET /v1/digest", "GET /v1/topics", "GET /v1/access", "GET /v1/access/log", "GET /v1/sim",
+		"GET /v1/backup", "GET /v1/digest", "GET /v1/topics", "GET /v1/access", "GET /v1/access/log", "GET /v1/link", "GET /v1/sim",
 		"GET /metrics", "GET /v1/health", "GET /v1/status", "GET /v1/debug", "GET /v1/handlers",
 		"GET /v1/node/tags", "GET /v1/node/log-levels",
 		"GET /v1/peers", "GET /v1/netcheck", "GET /v1/coordinates", "GET /v1/rtt",

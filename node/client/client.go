@@ -40,6 +40,9 @@ type Config struct {
 	// It has no effect on a node that is older than 0.4. From 0.5 on, Watch also waits with its first item until
 	// the node has been current since it started.
 	RequireCurrent bool
+	// UserKeys makes List and Watch leave out the keys in which p2pnode keeps its jobs, unless the prefix begins with work/.
+	// Those of services and events, under ~/.p2pnode/, are always left out unless the prefix asks for them.
+	UserKeys bool
 }
 
 // Client is a client of one node. It is safe for concurrent use. Its methods return an [*Error], or the context's error.

@@ -11,7 +11,7 @@ import (
 // A client sets a key, reads it, and finds it again with a watch.
 func Example() {
 	ctx := context.Background()
-	c, err := client.NewClient(client.Config{}) // finds the node of 'p2pnode run'
+	c, err := client.NewClient(client.Config{UserKeys: true}) // finds the node of 'p2pnode run'
 	if err != nil {
 		log.Fatal(err)
 	}

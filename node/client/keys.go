@@ -100,7 +100,7 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[Change, err
 func (c *Client) keyStream(
 	ctx context.Context, prefix string, yield func(Change, error) bool,
 ) func(*apiclient.Conn) error {
-	options := apiclient.StateOptions{Prefix: prefix, Initial: true, AwaitCurrent: c.cfg.RequireCurrent}
+	options := apiclient.StateOptions{Prefix: prefix, Initial: true, AwaitCurrent: c.cfg.RequireCurrent, UserKeys: c.cfg.UserKeys}
 	watch := apiclient.NewStateWatch(c.cfg.Topic, options, true)
 	read := func(e apiclient.Event) (changes []Change, err error) {
 		v := Change{Kind: Kind(e.Name)}

@@ -52,6 +52,7 @@ func (m *Member) silent() bool {
 type View struct {
 	Now          time.Time
 	Admitted     bool
+	Undecided    bool // it is not admitted, but neither a peer nor an access list has said so
 	Follower     bool
 	Open         bool     // anyone can join and vanish, so a silent majority proves little
 	ExpectsPeers bool     // the node has reason to think that there are members other than those that it knows

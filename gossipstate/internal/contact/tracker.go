@@ -137,6 +137,9 @@ func (t *Tracker) decide(v *View, name string, silent []wire.ID) Result {
 		if tp.synced {
 			clear(tp.empty)
 		}
+		if v.Undecided {
+			return tp.wait(nil, nil)
+		}
 		return Result{State: NotAdmitted}
 	}
 	incomplete := slices.Contains(v.Incomplete, name)

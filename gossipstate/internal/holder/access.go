@@ -223,6 +223,9 @@ func (h *Holder) Admitted() bool {
 	}
 }
 
+// isUndecided reports whether this node is not admitted only because it has no list yet, and no peer has refused it.
+func (h *Holder) isUndecided() bool { return !h.Admitted() && !h.IsRefused() && !h.access.list.Held() }
+
 // holdsNewerList reports whether p, which holds the given versions, is ahead of this node on any authority.
 func holdsNewerList(list *gossipstate.Access, members *gossipstate.State, p gossipstate.ID, versions *[]wire.Want) bool {
 	if versions == nil {

@@ -37,6 +37,7 @@ type contactState struct {
 	tracker     *contact.Tracker
 	results     map[string]contact.Result
 	admitted    bool          // at the latest decision
+	undecided   bool          // likewise
 	incomplete  []string      // likewise
 	outdated    bool          // another topic has become incomplete since then
 	stored      storedContact // the contactRecord
@@ -161,7 +162,7 @@ func (h *Holder) contactIsSteady(now time.Time) bool {
 // CheckAdmitted decides at once if the network has begun or ceased to admit this node, or if the node has begun to
 // refuse state. Call it after each input.
 func (h *Holder) CheckAdmitted(now time.Time) {
-	if h.contact.admitted != h.Admitted() || h.contact.outdated {
+	if c := &h.contact; c.admitted != h.Admitted() || c.undecided != h.isUndecided() || c.outdated {
 		h.DecideContact(now)
 	}
 }
@@ -171,10 +172,11 @@ func (h *Holder) DecideContact(now time.Time) {
 	c := &h.contact
 	h.readMembers()
 	c.admitted, c.incomplete, c.outdated = h.Admitted(), h.incompleteTopics(), false
+	c.undecided = h.isUndecided()
 	h.noteTopics()
 	starting := h.cfg.FirstSync > 0 && !h.Me.Published
 	v := contact.View{
-		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: c.members, Topics: h.names,
+		Now: now, Admitted: c.admitted, Undecided: c.undecided, Follower: h.cfg.Follower, Members: c.members, Topics: h.names,
 		Incomplete:   c.incomplete,
 		Open:         !h.cfg.KeepsKeys,
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,

@@ -102,7 +102,7 @@ func (h *Holder) AnswerReader(f *wire.SyncFrame, now time.Time) ([]*wire.SyncFra
 }
 
 func (h *Holder) helloForReader(theirs *wire.SyncHello) *wire.SyncHello {
-	hello := &wire.SyncHello{}
+	hello := &wire.SyncHello{Paced: theirs.Paced}
 	for _, sum := range theirs.Topics {
 		if state := h.servedState(sum.Topic); state != nil {
 			hello.Topics = append(hello.Topics, wire.SyncSummary{

@@ -97,37 +97,50 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 		return t, err
 	}
 	if len(given) == 0 {
-		t.Peers, err = s.contacts(ctx, addrs)
+		t.Peers, err = s.contacts(ctx, addrs, func(replica.Member) bool { return true })
+		s.addCircuits(&t.Peers[0])
 	}
-	s.addRelays(&t, len(given) == 0)
+	t.Relays = s.relays()
 	return t, err
 }
 
-// addRelays puts the static relays into t. With detected addresses, it also makes sure that the token leads to this
-// node through each, because a relay may be down just now.
-func (s *Service) addRelays(t *invite.Token, detected bool) {
+// relays returns the static relays with their best addresses.
+func (s *Service) relays() (all []peer.AddrInfo) {
 	for _, relay := range s.StaticRelays {
 		if public := multiaddr.FilterAddrs(relay.Addrs, isPublic); len(public) > 0 {
 			relay.Addrs = public
 		}
-		relay.Addrs = addrrank.Best(relay.Addrs, relayAddrs)
-		t.Relays = append(t.Relays, relay)
-		if !detected || relay.ID == s.Host.ID() {
-			continue
-		}
-		self := &t.Peers[0]
-		if !slices.ContainsFunc(self.Addrs, func(a multiaddr.Multiaddr) bool { return addrs.RelayOf(a) == relay.ID }) {
+		all = append(all, peer.AddrInfo{ID: relay.ID, Addrs: addrrank.Best(relay.Addrs, relayAddrs)})
+	}
+	return all
+}
+
+// addCircuits makes sure that the addresses of this node lead through each static relay, because one may be down just now.
+func (s *Service) addCircuits(self *peer.AddrInfo) {
+	for _, relay := range s.relays() {
+		leadsThrough := func(a multiaddr.Multiaddr) bool { return addrs.RelayOf(a) == relay.ID }
+		if relay.ID != self.ID && !slices.ContainsFunc(self.Addrs, leadsThrough) {
 			self.Addrs = append(self.Addrs, addrs.Circuits(relay)...)
 		}
 	}
 }
 
-// contacts returns this node and a few permanent members, preferring those with a public address and those known to forward requests.
-func (s *Service) contacts(ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr) ([]peer.AddrInfo, error) {
+// contacts returns this node and a few permanent members that suit, preferring those with a public address and those known to
+// forward requests.
+func (s *Service) contacts(
+	ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr, suits func(replica.Member) bool,
+) ([]peer.AddrInfo, error) {
 	members, err := s.Replica.Members(ctx)
-	ephemeral, scores := ephemeralMembers(s.Gate.List()), map[peer.ID]int{}
+	if s.Gate != nil {
+		ephemeral := ephemeralMembers(s.Gate.List())
+		members = slices.DeleteFunc(members, func(m replica.Member) bool {
+			_, temporary := ephemeral[m.ID]
+			return temporary
+		})
+	}
+	scores := map[peer.ID]int{}
 	for _, m := range members {
-		if _, temporary := ephemeral[m.ID]; m.Self || m.Status != "alive" || temporary || len(addrs[m.ID]) == 0 {
+		if m.Self || m.Status != "alive" || len(addrs[m.ID]) == 0 || !suits(m) {
 			continue
 		}
 		forwards, _ := s.Host.Peerstore().SupportsProtocols(m.ID, invite.Protocol(s.Name)) // none if it was never connected

@@ -52,6 +52,7 @@ type Settings struct {
 	Authorities []string
 	Private     bool
 	Invite      string // a token, @FILE or ""
+	Link        string // already applied to Name and Authorities; may be ""
 }
 
 // Network is the network that a node runs in.
@@ -77,6 +78,9 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 	if n.stored, err = readRecord(s.Dir); err != nil && len(s.Authorities) == 0 {
 		return n, feature.NewError("bad-config", err, fmt.Sprintf("cannot read this node's authorities from %s: %v", filepath.Join(s.Dir, File), err),
 			"start it once with --authority and --network as on the other nodes")
+	}
+	if err := n.checkLink(s.Link); err != nil {
+		return n, err
 	}
 	n.Record = n.stored
 	joined := len(n.Authorities) > 0 && !n.Joining

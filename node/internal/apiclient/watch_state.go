@@ -22,6 +22,7 @@ type StateOptions struct {
 	Exact         bool
 	SkipUnchanged bool
 	AwaitCurrent  bool
+	UserKeys      bool
 }
 
 // Entry is what a StateWatch needs of an event's data.
@@ -96,6 +97,9 @@ func (w *StateWatch) Take(e Event, v Entry) (deleted []Entry, report bool) {
 	if w.options.Exact && v.Key != "" && v.Key != w.options.Prefix {
 		return nil, false
 	}
+	if w.options.UserKeys && isInternal(v.Key) && !isInternal(w.options.Prefix+"/") {
+		return nil, false
+	}
 	if !w.compares {
 		return nil, true
 	}
@@ -112,6 +116,11 @@ func (w *StateWatch) Take(e Event, v Entry) (deleted []Entry, report bool) {
 		delete(w.known, w.idOf(v))
 	}
 	return nil, true
+}
+
+// isInternal follows gossipstate.Internal, which this package cannot import.
+func isInternal(key string) bool {
+	return strings.HasPrefix(key, "work/") || strings.HasPrefix(key, "~/.p2pnode/")
 }
 
 // idOf follows gossipstate.Shared, which this package cannot import. A test compares the two.

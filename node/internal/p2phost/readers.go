@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	rcmgr "github.com/libp2p/go-libp2p/p2p/host/resource-manager"
+	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/libp2p/go-libp2p/p2p/protocol/identify"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 
@@ -29,11 +30,12 @@ type Readers struct {
 }
 
 // newManager returns the resource manager of the readers' streams. It blocks every protocol that is not listed here,
-// including those that libp2p serves without the gate, such as AutoNAT and hole punching.
+// including those that libp2p serves without the gate, such as AutoNAT.
 func (r Readers) newManager(c *Refusals) (network.ResourceManager, error) {
 	own := protocol.ID(addrs.ProtocolPrefix + r.Network)
 	allowed := []protocol.ID{
 		own + "/feed/1.0.0", identify.ID, identify.IDPush, ping.ID,
+		holepunch.Protocol,                         // rumors need a connection that no relay limits
 		own + "/join/1.0.0", own + "/access/1.0.0", // for a peer that is becoming a member
 		own + "/sync/1.0.0", // the gate refuses it, with the error code by which a client learns that it has no grant
 	}

@@ -33,7 +33,12 @@ func Contact(rep *replica.Replica, trusted bool) feature.Feature {
 // ContactProblem returns the warning for a state other than replica.ContactCurrent. Its code is the state.
 func ContactProblem(c replica.Contact) feature.Problem {
 	hint := "p2pnode health"
-	if len(c.Missing) > 0 {
+	switch {
+	case c.Reader && c.State == replica.ContactNotAdmitted:
+		hint = "name a published topic with --topic or --link; to become a member instead, start with --invite"
+	case c.Reader && len(c.Missing) > 0:
+		hint = "this reader keeps dialling the members that it knows; if all of them have moved, start it with a new link"
+	case len(c.Missing) > 0:
 		hint = "start or reconnect those members; if they are gone for good, run 'p2pnode access retire' " +
 			"or, in an open network, 'p2pnode access forget' for each"
 	}
@@ -45,7 +50,13 @@ func ContactProblem(c replica.Contact) feature.Problem {
 func contactProblems(contacts []replica.Contact, now time.Time) (all []feature.Problem) {
 	var reported []string
 	for _, c := range slices.Concat(contacts[1:], contacts[:1]) { // members matters least to a user
-		if c.Err != nil && len(all) == 0 {
+		switch {
+		case c.Err == nil, len(all) > 0:
+		case c.State == replica.ContactNotAdmitted:
+			if contacts[0].State != replica.ContactNotAdmitted { // otherwise the check access reports it
+				all = append(all, ContactProblem(c))
+			}
+		default:
 			all = append(all, feature.Warn(string(c.State), c.String(), "p2pnode errors cut-off"))
 		}
 		if len(c.Missing) == 0 || (slices.Equal(c.Missing, reported) && !c.Empty) {

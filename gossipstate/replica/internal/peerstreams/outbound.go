@@ -79,7 +79,7 @@ func (out *outbound) chooseConnections() {
 // startWriter writes on c from now on, at first to s unless that is nil.
 func (out *outbound) startWriter(c network.Conn, s network.Stream) {
 	ctx, stop := context.WithCancel(context.Background())
-	w := &writer{out: out, conn: c, stop: stop, rpcs: make(chan []byte), greet: make(chan struct{}, 1)}
+	w := &writer{out: out, conn: c, stop: stop, stopped: ctx.Done(), rpcs: make(chan []byte), greet: make(chan struct{}, 1)}
 	out.writers[c] = w
 	out.notify()
 	go func() {

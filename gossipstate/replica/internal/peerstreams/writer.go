@@ -21,12 +21,13 @@ const (
 
 // writer writes RPCs on one connection.
 type writer struct {
-	out   *outbound
-	conn  network.Conn
-	stop  context.CancelFunc
-	rpcs  chan []byte   // each with its length
-	greet chan struct{} // holds a token while the subscriptions should be repeated
-	late  bool          // it has not taken the latest offer; used only by offer
+	out     *outbound
+	conn    network.Conn
+	stop    context.CancelFunc
+	stopped <-chan struct{}
+	rpcs    chan []byte   // each with its length
+	greet   chan struct{} // holds a token while the subscriptions should be repeated
+	late    bool          // it has not taken the latest offer; used only by offer
 }
 
 // offer passes an RPC to a writer that is one of several. One that has fallen behind misses RPCs until it has caught up.
@@ -44,6 +45,7 @@ func (w *writer) offer(rpc []byte) {
 	select {
 	case w.rpcs <- rpc:
 		w.late = false
+	case <-w.stopped:
 	case <-time.After(wait):
 		w.late = true
 	}

@@ -8,13 +8,18 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/libp2p/go-libp2p/core/network"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // Greeting is the member's first frame, in JSON.
 type Greeting struct {
 	Status string   `json:"status"`
-	Peers  []string `json:"peers,omitempty"` // multiaddrs of other members, with /p2p/
+	Peers  []string `json:"peers,omitempty"`  // multiaddrs of other members, with /p2p/
+	Topics []string `json:"topics,omitempty"` // with StatusRefused: the published ones
 }
 
 // The values of Greeting.Status. The stream continues only after StatusReader.
@@ -27,6 +32,15 @@ const (
 
 // maxFeedRounds bounds the complete answers on one topic. Each may name a further authority, or call for a snapshot.
 const maxFeedRounds = 6
+
+// ServeFeed returns the member's Framer of a feed stream, which reports its progress to ctx. Call Release at its end.
+func ServeFeed(ctx context.Context, stream network.Stream, count func(direction string, n int)) (*Framer, error) {
+	f, err := NewFramer(stream, "p2pnode.feed", policy.SyncTimeout, count)
+	if err == nil {
+		f.countsUnacked, f.onProgress = true, func(int) { progress.Note(ctx) }
+	}
+	return f, err
+}
 
 // ReadRequest reads and checks one frame of a reader, and returns its size.
 func ReadRequest(f *Framer) (request wire.SyncFrame, size int, err error) {
@@ -42,7 +56,7 @@ func ReadRequest(f *Framer) (request wire.SyncFrame, size int, err error) {
 
 // AskFeed sends a reader's hello.
 func (s *Session) AskFeed() (g Greeting, err error) {
-	hello := &wire.SyncHello{}
+	hello := &wire.SyncHello{Paced: true}
 	for _, name := range s.node.Topics() {
 		hello.Topics = append(hello.Topics, wire.SyncSummary{Topic: name})
 	}
@@ -58,6 +72,9 @@ func (s *Session) ReadFeed(ctx context.Context) error {
 	hello, err := s.receiveHello()
 	if err != nil {
 		return err
+	}
+	if hello.Paced {
+		s.Framer.Acknowledge()
 	}
 	s.BeginFeed(hello)
 	if err := s.fetchAll(ctx, wire.Members); err != nil {

@@ -114,7 +114,7 @@ func (s *Session) Greet(ctx context.Context, ours *wire.SyncHello) error {
 		return err
 	}
 	if theirs.Paced {
-		s.Framer.acknowledge()
+		s.Framer.Acknowledge()
 	}
 	return s.node.Do(ctx, func() { s.TakeHello(theirs) })
 }
@@ -137,7 +137,7 @@ func (s *Session) Respond(ctx context.Context) error {
 		return err
 	}
 	if paced {
-		s.Framer.acknowledge()
+		s.Framer.Acknowledge()
 	}
 	for s.requests < MaxRequests {
 		f, err := s.Receive()

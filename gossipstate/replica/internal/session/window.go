@@ -58,8 +58,8 @@ func (w *window) drainTime() time.Duration {
 
 func transferTime(bytes int) time.Duration { return time.Duration(bytes/slowestRate) * time.Second }
 
-// acknowledge turns flow control on. Both sides call it while nothing is in transit.
-func (f *Framer) acknowledge() {
+// Acknowledge turns flow control on. Both sides call it while nothing is in transit.
+func (f *Framer) Acknowledge() {
 	f.window, f.source.partial = window{on: true}, 0
 }
 

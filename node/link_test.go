@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+func (n *running) link(t *testing.T) string {
+	link, err := n.Link(deadline(t), "")
+	require.NoError(t, err)
+	return link.String()
+}
+
+func (n *running) set(t *testing.T, key, value string) {
+	_, err := n.topic(t).Set(deadline(t), key, []byte(value), replica.WriteOptions{})
+	require.NoError(t, err)
+}
+
+func TestLinkOpensOnItsOwnHostAndFromAStoreWhileOffline(t *testing.T) {
+	n := start(t, localConfig(t, "node"))
+	n.set(t, "color", "teal")
+	n.set(t, "~/.p2pnode/internal", "1")
+	link := n.link(t)
+	disk, _, err := store.Open(t.TempDir()+"/state.db", time.Now())
+	require.NoError(t, err)
+	defer disk.Close()
+	for range 2 {
+		topic, err := subscriber.Open(deadline(t), link, subscriber.Config{Store: disk})
+		require.NoError(t, err)
+		values, err := topic.List(deadline(t), replica.ListOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []string{"color"}, convert(values, func(v replica.Value) string { return v.Key }))
+		require.NoError(t, topic.Close())
+		require.NoError(t, n.stop())
+	}
+
+	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	_, err = subscriber.Open(short, link, subscriber.Config{})
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+}
+
+func TestLinkToAFeedGetsRumorsOnThePubsubOfAnApplication(t *testing.T) {
+	member, h := startFeed(t, 1, func(*Config) {})[0], stockHost(t)
+	ps, err := pubsub.NewGossipSub(t.Context(), h)
+	require.NoError(t, err)
+	link := member.link(t)
+	_, err = subscriber.Open(deadline(t), link, subscriber.Config{Host: h})
+	require.ErrorContains(t, err, "pass it as Config.PubSub")
+	topic, err := subscriber.Open(deadline(t), link, subscriber.Config{Host: h, PubSub: ps})
+	require.NoError(t, err)
+	defer topic.Close()
+	for event, err := range topic.Changes(deadline(t), "") {
+		if require.NoError(t, err); event.Cause == replica.CauseRumor {
+			break
+		}
+		member.set(t, "tea", time.Now().String())
+	}
+
+	_, err = member.Replica().EditAccess(deadline(t), func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+		return a.Unpublish("main"), nil
+	})
+	require.NoError(t, err)
+	_, err = member.Link(deadline(t), "")
+	requireCode(t, err, CodeNotAllowed, ExitRefused)
+}
+
+// A message that exceeded the limit would be lost with its stream.
+func TestRumorsOfAnySizeFitIntoTheRPCsOfRust(t *testing.T) {
+	n, h := start(t, localConfig(t, "node")), stockHost(t)
+	ps, err := pubsub.NewGossipSub(t.Context(), h, pubsub.WithMaxMessageSize(65_536))
+	require.NoError(t, err)
+	sub := subscribe(t, ps, mainTopic)
+	n.accept(t, h)
+	n.writeUntilHeard(t, sub)
+	for size := 64_800; size <= 65_500; size += 100 {
+		written, err := n.topic(t).Set(deadline(t), "large", []byte(strings.Repeat("x", size)), replica.WriteOptions{})
+		require.NoError(t, err)
+		for heard := gossipstate.Version(0); heard < written.Value.Version; {
+			m, err := sub.Next(deadline(t))
+			require.NoError(t, err, "%d bytes", size)
+			u, err := wire.UnmarshalUpdate(m.GetData())
+			require.NoError(t, err)
+			heard = u.Digest.Version
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package node
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// subscriberEvents are what may happen to a subscription. Each leaves the subscribers of s running. The JavaScript client
+// cannot run in virtual time, so gossipstate/js/test/subscribers.test.js has its rows.
+var subscriberEvents = map[string]func(*testing.T, *simFeed){
+	"subscriber starts first": func(t *testing.T, s *simFeed) {
+		s.stopMembers(s.members...)
+		s.subscribe()
+		time.Sleep(time.Minute)
+		s.requireContact(replica.ContactSyncing, s.subscribers...)
+		s.startMembers(s.members...)
+		s.requireCatchUp()
+	},
+	"member restarts": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		s.requireGossip()
+		s.stopMembers(s.entry())
+		time.Sleep(time.Minute)
+		s.requireContact(s.contactWithoutEntry(), s.nonMembers()...)
+		s.startMembers(s.entry())
+		s.requireCatchUp()
+	},
+	"subscriber restarts": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		s.requireGossip()
+		for _, sub := range s.subscribers {
+			sub.crash()
+			sub.start()
+		}
+	},
+	"member stops for good": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		s.requireGossip()
+		s.stopMembers(s.entry())
+		time.Sleep(2 * time.Second)
+		s.requireContact(s.contactWithoutEntry(), s.nonMembers()...)
+		if len(s.members) == 1 { // no writer is left
+			s.subscribers = nil
+		}
+	},
+	"stream is reset": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		for round := range 6 { // pubsub itself reopens a stream only four times
+			s.requireGossip()
+			for _, sub := range s.subscribers {
+				for _, c := range sub.host.Network().Conns() {
+					for _, stream := range c.GetStreams() {
+						isPubsub := strings.HasPrefix(string(stream.Protocol()), "/meshsub/")
+						if isPubsub && (round == 0 || stream.Stat().Direction == network.DirInbound) {
+							_ = stream.Reset()
+						}
+					}
+				}
+			}
+		}
+	},
+	"link is slow": func(t *testing.T, s *simFeed) {
+		for i := range 20 {
+			value := make([]byte, 10_000)
+			rand.Read(value)
+			s.write(fmt.Sprint("large/", i), string(value))
+		}
+		s.bitsPerSecond = 128_000
+		s.subscribe()
+		s.await(2*time.Minute, "the first keys arrive", func(sub *simSubscriber) bool { return sub.kind == plain || sub.has("large/19") })
+	},
+	"same key connects twice": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		s.requireGossip()
+		firsts := s.nonMembers() // two members with one key are a fault, which other tests cover
+		var seconds []*simSubscriber
+		for _, first := range firsts {
+			seconds = append(seconds, s.addSubscriber(first.kind, first.key))
+		}
+		s.requireGossip()
+		time.Sleep(time.Minute)
+		s.requireGossip()
+		for _, sub := range s.nonMembers() {
+			require.NotContains(t, sub.contacts(), replica.ContactCutOff, sub.kind)
+		}
+		for _, sub := range seconds {
+			sub.stop()
+		}
+		s.subscribers = s.subscribers[:len(s.subscribers)-len(seconds)]
+	},
+}
+
+func TestSubscribersKeepWorking(t *testing.T) {
+	for _, access := range []string{openToAll, byInvite, asFeed} {
+		for _, size := range []int{1, 3} {
+			if size > 1 && testing.Short() {
+				continue
+			}
+			for name, event := range subscriberEvents {
+				t.Run(fmt.Sprintf("%s/%d members/%s", access, size, name), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						s := startSimFeed(t, access, size)
+						event(t, s)
+						s.requireGossip()
+						for _, sub := range s.subscribers {
+							require.NotContains(t, sub.contacts(), replica.ContactNotAdmitted, sub.kind)
+						}
+					})
+				})
+			}
+		}
+	}
+}
