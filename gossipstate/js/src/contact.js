@@ -23,7 +23,7 @@ export function reportsCurrent(contact) {
   return ![SYNCING, EMPTY, CUT_OFF, NOT_ADMITTED].includes(contact)
 }
 
-/** A node of a private network has closed a connection without answering a sync. */
+/** A node of a private network has said that the client is not a member, and that its topic is not published. */
 export class NotAdmittedError extends Error {
   name = 'NotAdmittedError'
 }

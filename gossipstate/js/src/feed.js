@@ -2,25 +2,26 @@
 
 import { multiaddr } from '@multiformats/multiaddr'
 import { wellFormed } from './protobuf.js'
-import { text } from './wire.js'
+import { text, validName } from './wire.js'
 
 /**
  * @typedef {object} Greeting
  * @property {string} status 'reader' if the node serves the client; otherwise 'member', 'full' or 'refused'.
  * @property {import('@multiformats/multiaddr').Multiaddr[]} peers Addresses of other members.
+ * @property {string[]} topics With 'refused': the published ones.
  */
 
 /** The topic in the signatures of the authorities' public lists. */
 export const PUBLIC_LISTS = '.access'
-const MAX_PEERS = 64
+const MAX_PEERS = 64, MAX_TOPICS = 64
 
 /** A node has answered a feed stream with a status other than 'reader'. */
 export class NotServedError extends Error {
-  /** @param {string} status */
-  constructor(status) {
-    super(status === 'refused' ? 'the topic is not published: ask an authority to publish it, or for a grant'
-      : 'it has no room for another reader of the topic')
+  /** @param {Greeting} greeting */
+  constructor({ status, topics }) {
+    super('it has no room for another reader of the topic')
     this.status = status
+    this.topics = topics
   }
 }
 
@@ -29,8 +30,8 @@ export class NotServedError extends Error {
  * @returns {Greeting}
  */
 export function decodeGreeting(bytes) {
-  const { status, peers = [] } = JSON.parse(text(bytes)) ?? {}
-  wellFormed(typeof status === 'string' && Array.isArray(peers), 'expected a greeting')
+  const { status, peers = [], topics = [] } = JSON.parse(text(bytes)) ?? {}
+  wellFormed(typeof status === 'string' && Array.isArray(peers) && Array.isArray(topics), 'expected a greeting')
   const parse = (/** @type {unknown} */ address) => {
     try {
       return [multiaddr(String(address))]
@@ -38,5 +39,5 @@ export function decodeGreeting(bytes) {
       return [] // an unknown transport
     }
   }
-  return { status, peers: peers.slice(0, MAX_PEERS).flatMap(parse) }
+  return { status, peers: peers.slice(0, MAX_PEERS).flatMap(parse), topics: topics.slice(0, MAX_TOPICS).filter(validName) }
 }

@@ -8,7 +8,7 @@ import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
 import { Contact } from './contact.js'
 import { WrongNetworkError } from './identify.js'
-import { InviteError, parseInvite } from './invite.js'
+import { InviteError, parseInvite, parseLink } from './invite.js'
 import { uint64 } from './protobuf.js'
 import { MemoryFullError, Replicator } from './replicator.js'
 import { peerIdOf, View } from './view.js'
@@ -34,6 +34,7 @@ import { validName } from './wire.js'
 
 /**
  * @typedef {object} Options
+ * @property {string} [link] What `p2pnode link` prints. It sets the defaults of `network`, `topic`, `authorities` and `peers`.
  * @property {string} [network] The name of the network; default "main". A testnet's is "testnet-default".
  * @property {string} [topic] The topic to follow; default "main".
  * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails or is not current,
@@ -46,7 +47,7 @@ import { validName } from './wire.js'
  * @property {PubSub | null} [pubsub] The gossipsub service that delivers changes at once; default `libp2p.services.pubsub`. Without
  *   one, changes arrive with the next sync.
  * @property {number} [interval] The time between syncs, in ms; default 5000 with gossipsub, otherwise 1000.
- * @property {number} [timeout] How long `follow` retries the first sync, in ms; default 10000. Infinity never gives up.
+ * @property {number} [timeout] How long `follow` retries the first sync while no data arrives, in ms; default 10000. Infinity never gives up.
  * @property {number} [maxMemory] The estimated memory that the topic's state may take, in bytes; default 1 GiB.
  * @property {AbortSignal} [signal] Closes the follower.
  * @property {(error: Error) => void} [onError] Called for each failed sync. The client retries by itself.
@@ -85,8 +86,8 @@ const TICK = 1000
 const DEFAULT_MAX_MEMORY = 1 << 30
 
 /**
- * Follows a topic on the application's libp2p node. It resolves once the follower holds the state of a node, and rejects if it cannot
- * get that state within `options.timeout`.
+ * Follows a topic on the application's libp2p node. It resolves once the follower holds the state of a node, and rejects if it gets
+ * nothing for `options.timeout`.
  *
  * @param {Libp2p<any>} libp2p
  * @param {Options} [options]
@@ -130,17 +131,17 @@ function addressOf(address) {
 }
 
 /**
- * Returns a function that is called with each failure before the first sync, and reports whether to give up.
+ * Returns a function that is called with each failure before the first sync, and reports whether to give up. Its second
+ * argument is when data last arrived, or else when the follower began.
  *
  * @param {number} peers How many addresses are configured. Each is tried at least once.
  * @param {number} timeout in ms
- * @returns {(error: Error) => boolean}
+ * @returns {(error: Error, progressAt: number) => boolean}
  */
 function firstSyncLimit(peers, timeout) {
-  const deadline = performance.now() + timeout
   const ofOtherNetworks = new Set()
   let attempts = 0
-  return (error) => {
+  return (error, progressAt) => {
     attempts++
     if (error instanceof MemoryFullError || error instanceof InviteError) return true
     if (timeout === Infinity) return false
@@ -148,7 +149,7 @@ function firstSyncLimit(peers, timeout) {
       ofOtherNetworks.add(error.peer)
       if (ofOtherNetworks.size === peers) return true
     }
-    return attempts >= peers && performance.now() >= deadline
+    return attempts >= peers && performance.now() >= progressAt + timeout
   }
 }
 
@@ -173,8 +174,9 @@ export class Follower {
   constructor(libp2p, options = {}) {
     const invite = options.invite === undefined ? undefined : parseInvite(options.invite)
     if (invite && libp2p.peerId.type !== 'Ed25519') throw new TypeError('an invite needs a libp2p node with an Ed25519 key')
-    const { network = invite?.network ?? 'main', peers = invite?.peers ?? [], authorities = invite?.authorities ?? [] } = options
-    const { topic = 'main', timeout = 10_000, maxMemory = DEFAULT_MAX_MEMORY, signal, onError, onContact } = options
+    const link = options.link === undefined ? undefined : parseLink(options.link), given = link ?? invite
+    const { network = given?.network ?? 'main', peers = given?.peers ?? [], authorities = given?.authorities ?? [] } = options
+    const { topic = link?.topic ?? 'main', timeout = 10_000, maxMemory = DEFAULT_MAX_MEMORY, signal, onError, onContact } = options
     const { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub), interval = pubsub ? 5000 : 1000 } = options
     for (const [option, name] of Object.entries({ network, topic })) {
       if (!validName(name)) throw new TypeError(`${option} ${JSON.stringify(name)} must be 1 to 32 characters of a-z, 0-9 and -`)
@@ -191,12 +193,15 @@ export class Follower {
     const stop = this.#stop, close = () => stop.abort(signal?.reason ?? new Error('the follower was closed before its first sync'))
     /** @type {(() => void) | undefined} */
     let becomeReady
+    let progressAt = performance.now()
     const givesUp = firstSyncLimit(peers.length, timeout)
     this.#contact = new Contact((state) => queueMicrotask(() => onContact?.(state)))
     this.#view = new View(topic, authorities.map(ownerOf), maxMemory)
     const replicator = new Replicator(libp2p, this.#view, {
       network, topic, interval, invite, peers: peers.map(addressOf),
+      byLink: Boolean(link),
       contact: this.#contact,
+      onProgress: () => { progressAt = performance.now() },
       onChange: () => this.#refresh(),
       discover: options.discover ?? true,
       onSync: (error) => {
@@ -206,7 +211,7 @@ export class Follower {
           this.#refresh()
         }
         if (error) {
-          if (becomeReady && givesUp(error)) stop.abort(error)
+          if (becomeReady && givesUp(error, progressAt)) stop.abort(error)
           else if (onError) queueMicrotask(() => onError(error)) // so that a throwing callback does not stop the follower
         } else {
           this.#full = undefined

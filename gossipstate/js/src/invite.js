@@ -1,4 +1,4 @@
-// Invites: the token, and the joiner's side of the join stream (section 20).
+// Invites and links: their texts, and the joiner's side of the join stream (section 20).
 
 import { byteStream } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -7,19 +7,19 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { Reader, viewOf, wellFormed } from './protobuf.js'
 import { peerIdOf } from './view.js'
-import { compareBytes } from './wire.js'
+import { compareBytes, validName } from './wire.js'
 
 /**
- * @typedef {object} Invite
- * @property {Uint8Array} seed
+ * @typedef {object} Invite The fields of an invite or a link.
+ * @property {Uint8Array} seed Empty in a link.
+ * @property {string} topic Empty in an invite.
  * @property {string} network
  * @property {number} expires Unix time in ms.
  * @property {string[]} authorities
  * @property {string[]} peers
  */
 
-const PREFIX = 'p2pinv1_'
-const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6
+const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6, TOPIC = 10
 const ADMITTED = 1, UNKNOWN = 2, EXPIRED = 3, SPENT = 4, REVOKED = 5, FAILED = 6
 const TIMEOUT = 15_000
 
@@ -43,20 +43,39 @@ export class InviteError extends Error {
  */
 export function parseInvite(token) {
   try {
-    const text = token.replace(/[\s"']/g, '')
-    const bytes = Uint8Array.from(atob(text.slice(PREFIX.length).replaceAll('-', '+').replaceAll('_', '/')), (c) => c.charCodeAt(0))
-    const body = bytes.subarray(0, -4)
-    wellFormed(text.startsWith(PREFIX) && compareBytes(sha256(body).subarray(0, 4), bytes.subarray(-4)) === 0, 'checksum')
-    return readFields(body)
+    const invite = decode(token, 'p2pinv1_')
+    wellFormed(invite.seed.length === 32 && invite.authorities.length > 0, 'a field is missing')
+    return invite
   } catch {
     throw new InviteError('bad-invite', "the invite is mistyped or incomplete: copy the whole line that 'p2pnode access invite' printed")
   }
 }
 
-/** @param {Uint8Array} body */
-function readFields(body) {
+/**
+ * @param {string} text
+ * @returns {Invite}
+ */
+export function parseLink(text) {
+  try {
+    const link = decode(text, 'p2plink1_')
+    wellFormed(validName(link.network) && validName(link.topic), 'a field is missing')
+    return link
+  } catch {
+    throw new TypeError("the link is mistyped or incomplete: copy the whole line that 'p2pnode link' printed")
+  }
+}
+
+/**
+ * @param {string} pasted
+ * @param {string} prefix
+ */
+function decode(pasted, prefix) {
+  const text = pasted.replace(/[\s"']/g, '')
+  const bytes = Uint8Array.from(atob(text.slice(prefix.length).replaceAll('-', '+').replaceAll('_', '/')), (c) => c.charCodeAt(0))
+  const body = bytes.subarray(0, -4)
+  wellFormed(text.startsWith(prefix) && compareBytes(sha256(body).subarray(0, 4), bytes.subarray(-4)) === 0, 'checksum')
   /** @type {Invite} */
-  const invite = { seed: new Uint8Array(), network: '', expires: 0, authorities: [], peers: [] }
+  const invite = { seed: new Uint8Array(), topic: '', network: '', expires: 0, authorities: [], peers: [] }
   const idOf = (/** @type {Uint8Array} */ id) => peerIdOf(bytesToHex(id.subarray(-32)))
   let suffix = ''
   for (const reader = new Reader(body); reader.at < body.length;) {
@@ -64,6 +83,7 @@ function readFields(body) {
     reader.at += length
     if (field === SEED) invite.seed = value
     else if (field === NETWORK) invite.network = new TextDecoder().decode(value)
+    else if (field === TOPIC) invite.topic = new TextDecoder().decode(value)
     else if (field === EXPIRES) invite.expires = 1000 * Number(viewOf(value).getBigUint64(0, true))
     else if (field === AUTHORITY) invite.authorities.push(idOf(value))
     else if (field === PEER) suffix = length > 0 ? `/p2p/${idOf(value)}` : ''
@@ -73,7 +93,6 @@ function readFields(body) {
       } catch { /* a transport of a later version */ }
     }
   }
-  wellFormed(invite.seed.length === 32 && invite.authorities.length > 0, 'a field is missing')
   return invite
 }
 

@@ -121,7 +121,7 @@ export function decode(schema, bytes, message = empty(schema), lenient = false) 
 }
 
 /** @param {number | bigint | boolean} value */
-function varint(value) {
+export function varint(value) {
   const bytes = []
   let rest = BigInt(value)
   for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80)

@@ -28,6 +28,8 @@ import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
  * @property {boolean} discover
  * @property {number} interval
  * @property {import('./invite.js').Invite} [invite]
+ * @property {boolean} byLink Whether the settings come from a link, so that the client expects no grant.
+ * @property {() => void} onProgress Called while a sync receives data.
  * @property {() => void} onChange Called when the states may have changed.
  * @property {import('./contact.js').Contact} contact Receives the outcome of each sync.
  * @property {(error: Error | undefined) => void} onSync Called after each complete sync, and each failed one.
@@ -39,7 +41,10 @@ const MAX_WAITING = 256
 // All times are in ms.
 /** The pause between two syncs. A node accepts five a second from one peer. */
 const MIN_PAUSE = 250
-const MAX_BACKOFF = 5_000
+/** Short enough to find a node that returns within 2 s. */
+const MAX_BACKOFF = 1_500
+/** Replaces MAX_BACKOFF after a node has answered that it does not serve the client. */
+const MAX_REFUSED_BACKOFF = 5_000
 /** Replaces MAX_BACKOFF while the state exceeds maxMemory, because each attempt downloads it again. */
 const MAX_FULL_BACKOFF = 300_000
 const DIAL_TIMEOUT = 10_000
@@ -91,6 +96,8 @@ export class Replicator {
   #firstAddress
   /** @type {Promise<unknown>} */
   #lastRumor = Promise.resolve()
+  /** Whether a node has served the client as a reader. */
+  #hasRead = false
   #waiting = 0
   #due = false
   #wake = () => {}
@@ -119,7 +126,7 @@ export class Replicator {
     }
     this.#libp2p.addEventListener('connection:close', closed)
     signal.addEventListener('abort', () => this.#wake())
-    if (this.#settings.invite) await this.#skipUndialable(signal)
+    if (this.#settings.invite || this.#settings.byLink) await this.#skipUndialable(signal)
     while (!signal.aborted) {
       this.#due = false
       let maxBackoff = MAX_BACKOFF
@@ -136,6 +143,7 @@ export class Replicator {
           maxBackoff = MAX_FULL_BACKOFF
           this.#backOff() // every node has the same state
         } else {
+          if (/** @type {Error} */ (error).cause instanceof NotServedError) maxBackoff = MAX_REFUSED_BACKOFF
           this.#moveOn()
         }
         this.#settings.contact.failed(error)
@@ -222,7 +230,7 @@ export class Replicator {
   }
 
   /**
-   * Drops the addresses of transports that the client lacks, since an invite has all of them.
+   * Drops the addresses of transports that the client lacks, since an invite or a link has all of them.
    *
    * @param {AbortSignal} signal
    */
@@ -340,12 +348,11 @@ export class Replicator {
       complete = await this.#fetch(connection, results, signal)
     } catch (cause) {
       if (cause instanceof InviteError) throw cause
-      if (cause instanceof NotServedError) {
-        const Kind = cause.status === 'refused' ? NotAdmittedError : Error
-        throw new Kind(`can't sync with ${target}: ${cause.message}`, { cause })
+      if (cause instanceof NotServedError && cause.status === 'refused') {
+        throw new NotAdmittedError(`can't sync with ${target}: ${this.#advice(cause.topics)}`, { cause })
       }
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
-      if (connection && results.length === 0) await this.#checkRefusal(connection, cause, signal)
+      if (connection && results.length === 0) await this.#checkNetwork(connection, signal)
       throw new Error(`can't sync with ${target}: ${this.#reason(connection, cause)}`, { cause })
     } finally {
       if (connection && results.length > 0) this.#noteAnswer(connection)
@@ -359,32 +366,47 @@ export class Replicator {
   }
 
   /**
-   * Runs a feed stream, or a sync stream if the client is a member or the node serves no readers.
+   * Runs a feed stream, or a sync stream if the client is a member or the network is open. A former member also begins each
+   * connection with the feed stream, because only its greeting tells a refusal from a lost connection.
    *
    * @param {Connection} connection
    * @param {Fetched[]} results
    * @param {AbortSignal} signal
    */
   async #fetch(connection, results, signal) {
-    const { network, topic, invite } = this.#settings
-    const reviewed = this.#view.needsReview(connection.remotePeer.publicKey?.raw) ? topic : undefined
-    if (this.#view.mayRead && !invite) {
-      const topics = [this.#lists, ...this.#topics.slice(1)]
+    const { network, topic, invite, onProgress } = this.#settings, view = this.#view
+    const reviewed = view.needsReview(connection.remotePeer.publicKey?.raw) ? topic : undefined
+    const options = { signal, onProgress, reviewed }
+    if (!invite && (view.mayRead || (view.access.authorities.size > 0 && !this.#answered.has(connection)))) {
+      const topics = view.mayRead ? [this.#lists, ...this.#topics.slice(1)] : [this.#lists]
+      const onGreeting = (/** @type {import('./feed.js').Greeting} */ { peers }) => {
+        if (peers.length > 0) this.#referred = peers
+        this.#source = connection.remoteAddr
+      }
       try {
-        const complete = await sync(connection, network, topics, results, signal, reviewed, ({ peers }) => {
-          if (peers.length > 0) this.#referred = peers
-          this.#source = connection.remoteAddr
-        })
-        if (![...this.#view.access.authorities].some((owner) => results[0].owners.has(owner))) {
+        const complete = await sync(connection, network, topics, results, { ...options, onGreeting })
+        if (![...view.access.authorities].some((owner) => results[0].owners.has(owner))) {
           throw new Error('it has no access list of these authorities: check that option')
         }
+        this.#hasRead = true
         return complete
       } catch (error) {
         const isMember = error instanceof NotServedError && error.status === 'member'
         if (!isMember && /** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error
       }
     }
-    return sync(connection, network, this.#topics, results, signal, reviewed)
+    return sync(connection, network, this.#topics, results, options)
+  }
+
+  /**
+   * Explains a refusal. Only a client that is meant to be a member is told to ask for a grant.
+   *
+   * @param {string[]} published
+   */
+  #advice(published) {
+    if (this.#view.mayRead && published.length > 0) return `the topic is not published; the published topics are: ${published.join(', ')}`
+    if (this.#view.mayRead && (this.#hasRead || this.#settings.byLink)) return 'the topic is not published: ask its operator to publish it'
+    return `the network admits only members, so ${this.#libp2p.peerId} needs a grant or an invite`
   }
 
   /** @param {Connection} connection */
@@ -395,24 +417,16 @@ export class Replicator {
   }
 
   /**
-   * Throws if a sync got no answer because the peer is of another network, or does not admit the client.
+   * Throws if a sync got no answer because the peer is of another network.
    *
    * @param {Connection} connection
-   * @param {unknown} cause
    * @param {AbortSignal} signal
    */
-  async #checkRefusal(connection, cause, signal) {
+  async #checkNetwork(connection, signal) {
     if (this.#answered.has(connection)) return
     const { network } = this.#settings
-    const protocols = await protocolsOf(this.#libp2p, connection, signal)
-    const theirs = networksOf(protocols)
+    const theirs = networksOf(await protocolsOf(this.#libp2p, connection, signal))
     if (theirs.length > 0 && !theirs.includes(network)) throw new WrongNetworkError(this.#lastTarget, network, theirs)
-
-    // A node refuses a non-member by closing the connection (section 20).
-    if (connection.status === 'open') return
-    if (this.#view.access.authorities.size > 0 || protocols.includes(`/p2pnode/${network}/access/1.0.0`)) {
-      throw new NotAdmittedError(`can't sync with ${this.#lastTarget}: ${this.#reason(connection, cause)}`, { cause })
-    }
   }
 
   /**
@@ -424,9 +438,7 @@ export class Replicator {
   #reason(connection, cause) {
     if (!connection) return describe(cause)
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
-    if (connection.status === 'open') return describe(cause)
-    if (this.#knownOpen.has(connection)) return 'it closed the connection'
-    return `it closed the connection (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
+    return connection.status === 'open' || cause instanceof NotServedError ? describe(cause) : 'the connection was closed'
   }
 
   /**

@@ -1,10 +1,10 @@
 // The client's side of the sync stream (section 12). It asks a node for its digests and pulls the owners that are newer. It never
 // offers its own copies, so a node has nothing to ask in return.
 
-import { lpStream } from '@libp2p/utils'
 import { bytesToHex, concatBytes, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { reportsCurrent } from './contact.js'
 import { decodeGreeting, NotServedError } from './feed.js'
+import { Frames, IDLE_TIMEOUT } from './frames.js'
 import { atMost, wellFormed } from './protobuf.js'
 import { decodeReport, MAX_REPORT, REQUEST } from './review.js'
 import {
@@ -13,7 +13,7 @@ import {
 } from './wire.js'
 
 /**
- * @import { Connection, Stream } from '@libp2p/interface'
+ * @import { Connection } from '@libp2p/interface'
  * @import { Report } from './review.js'
  * @import { State } from './state.js'
  * @import { Summary, Update } from './wire.js'
@@ -37,10 +37,6 @@ import {
  * @property {Report} [report] The node's report, from before the updates.
  */
 
-/** How long a node may stay silent, in ms. */
-const IDLE_TIMEOUT = 20_000
-/** How long one stream may last, in ms, so that a node cannot keep the client by sending slowly. */
-const STREAM_TIMEOUT = 300_000
 /** The bytes after which the client ends a stream and applies what it has. It bounds the memory of unapplied updates. */
 const STREAM_BUDGET = 16 << 20
 /** How many incomplete updates the client keeps on a topic. Each stream leaves at most one. Guess. */
@@ -91,32 +87,14 @@ function stage(staged, part) {
   return { update: next.update, restarted: Boolean(earlier) && !continues }
 }
 
-class Session {
-  received = 0
-
-  /** @param {Stream} stream */
-  constructor(stream) {
-    this.stream = stream
-    this.frames = lpStream(stream, { maxDataLength: MAX_FRAME, maxBufferSize: 2 * STREAM_BUDGET })
-  }
-
+class Session extends Frames {
   /** @param {object} frame */
   send(frame) {
-    return this.frames.write(encodeFrame(frame), { signal: AbortSignal.timeout(IDLE_TIMEOUT) })
+    return this.write(encodeFrame(frame))
   }
 
   async receive() {
-    return decodeFrame(await this.receiveBytes())
-  }
-
-  async receiveBytes() {
-    const signal = AbortSignal.timeout(IDLE_TIMEOUT)
-    const bytes = (await this.frames.read({ signal }).catch((cause) => {
-      if (signal.aborted) throw new Error(`it sent nothing for ${IDLE_TIMEOUT / 1000} s`)
-      throw ['UnexpectedEOFError', 'StreamResetError'].includes(cause?.name) ? new Error('it ended the sync early, and may be busy or stopping', { cause }) : cause
-    })).subarray()
-    this.received += bytes.length
-    return bytes
+    return decodeFrame(await this.read())
   }
 
   /** @param {string} topic */
@@ -191,28 +169,31 @@ class Session {
  * @param {string} network
  * @param {Topic[]} topics
  * @param {Fetched[]} results
- * @param {AbortSignal} signal
- * @param {string} [reviewed] The topic on which to request a report.
- * @param {(greeting: import('./feed.js').Greeting) => void} [onGreeting] Selects the feed stream.
+ * @param {object} options
+ * @param {AbortSignal} options.signal
+ * @param {() => void} options.onProgress Called while data arrives.
+ * @param {string} [options.reviewed] The topic on which to request a report.
+ * @param {(greeting: import('./feed.js').Greeting) => void} [options.onGreeting] Selects the feed stream.
  */
-export async function sync(connection, network, topics, results, signal, reviewed, onGreeting) {
+export async function sync(connection, network, topics, results, { signal, onProgress, reviewed, onGreeting }) {
   const protocol = `/p2pnode/${network}/${onGreeting ? 'feed' : 'sync'}/1.0.0`
   const stream = await connection.newStream(protocol, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
-  const abort = () => stream.abort(new Error('the sync was stopped or took too long'))
-  const timer = setTimeout(abort, STREAM_TIMEOUT)
+  const abort = () => stream.abort(new Error('the sync was stopped'))
   signal.addEventListener('abort', abort)
   try {
     signal.throwIfAborted()
-    const session = new Session(stream), salt = salts.get(connection) ?? randomBytes(16)
+    const session = new Session(stream, onProgress), salt = salts.get(connection) ?? randomBytes(16)
     salts.set(connection, salt)
-    await session.send({ hello: { salt, topics: topics.map((t) => ({ topic: utf8ToBytes(t.name), owners: t.state.copies.size })) } })
+    const summaries = topics.map((t) => ({ topic: utf8ToBytes(t.name), owners: t.state.copies.size }))
+    await session.send({ hello: { salt, topics: summaries, paced: true } })
     if (onGreeting) {
-      const greeting = decodeGreeting(await session.receiveBytes())
+      const greeting = decodeGreeting(await session.read())
       onGreeting(greeting)
-      if (greeting.status !== 'reader') throw new NotServedError(greeting.status)
+      if (greeting.status !== 'reader') throw new NotServedError(greeting)
     }
     const { hello } = await session.receive()
     wellFormed(hello, 'expected a hello')
+    if (hello.paced) session.pace()
     for (const topic of topics) {
       const theirs = hello.topics.find((/** @type {any} */ t) => text(t.topic) === topic.name)
       if (!theirs) throw new Error(`it does not replicate the topic ${topic.name}`)
@@ -241,7 +222,6 @@ export async function sync(connection, network, topics, results, signal, reviewe
     abort()
     throw error
   } finally {
-    clearTimeout(timer)
     signal.removeEventListener('abort', abort)
   }
 }

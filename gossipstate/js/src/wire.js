@@ -58,6 +58,7 @@ schemas.hello = {
   1: ['salt', 'bytes'],
   2: ['topics', { 1: ['topic', 'bytes'], 2: ['owners', 'uint64'], 3: ['fingerprint', 'fixed64'], 4: ['contact', 'uint32'] }, 64],
   3: ['forgotten', { 1: ['generation', 'fixed64'], 2: ['version', 'uint64'] }],
+  4: ['paced', 'bool'],
 }
 schemas.item = { 1: ['owner', 'bytes'], 2: ['generation', 'fixed64'], 3: ['version', 'uint64'], 4: ['root', 'bytes'] }
 schemas.cursor = {

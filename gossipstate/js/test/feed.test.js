@@ -66,9 +66,8 @@ test('Publish a feed', async (t) => {
 
   await t.test('a browser reads it', { skip }, async () => {
     const [setup] = await blocksOf('javascript.md', 'js'), [script] = await blocksOf('feed.md', 'js')
-    const address = await sh('p2pnode --home b id --addrs | grep /ws/')
     const contents = setup.split('const state')[0].replace('@p2pnode/client', './src/index.js') +
-      script.replace('AUTHORITY', authority).replace('ADDRESS', address)
+      script.replace('LINK', await sh('p2pnode --home b link prices'))
     const { browser, server } = await startBrowser(defer, { stdin: { contents, resolveDir: packageDir } })
     const page = await browser.newPage()
     await page.goto(`http://127.0.0.1:${server.address().port}/`)
@@ -86,7 +85,7 @@ test('Publish a feed', async (t) => {
   await t.test('other topics and other authorities are refused', async () => {
     const libp2p = await startLibp2p(defer), single = { ...options, timeout: 0 }
     for (const topic of ['main', 'members']) {
-      await eventually(() => assert.rejects(follow(libp2p, { ...single, topic }), /the topic is not published/))
+      await eventually(() => assert.rejects(follow(libp2p, { ...single, topic }), /the published topics are: prices$/))
     }
     const authorities = [libp2p.peerId.toString()]
     await eventually(() => assert.rejects(follow(libp2p, { ...single, authorities }), /no access list of these/))
