@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
@@ -73,5 +74,19 @@ func TestReaderIsToldThePublishedTopicsAndNotToAskForAGrant(t *testing.T) {
 		requireAdvice(both, "main", "ask its operator to publish it")
 		late := start([]string{"main"}, asFollower(), withConfig(func(cfg *Config) { cfg.Reader = true }))
 		requireAdvice(late, "main", "ask its operator to publish it")
+	})
+}
+
+func TestSubscriberThatConnectsJustBeforeTheTopicIsPublishedGetsRumors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, key := &feedNet{cluster: newCluster(t)}, newKey(t)
+		f.authority = f.start(withKey(key), underAuthorities(key))
+		f.authority.set(t, "tea", "3")
+		reader := f.start(asFollower(), asGuest(), underAuthorities(key))
+		reader.reach(f.authority)
+		time.Sleep(time.Second) // the streams of pubsub now wait at the gate
+		require.NoError(t, f.publish("main"))
+		requireRumor(t, f.authority, reader)
+		require.Equal(t, uint64(1), f.authority.count(CountReaders, "accepted"), "it has kept its connection")
 	})
 }

@@ -52,7 +52,7 @@ func (t *loop) updateServing() {
 	case publishes && !serving:
 		r.gate.serving.Store(r)
 		r.bare.SetStreamHandler(r.feedProtocol(), t.tasks.handler(r.serveFeed))
-		r.gate.topics.Refresh()
+		r.gate.set(t.Access()) // announces the published topics, and wakes the streams that wait for the gate
 	case !publishes && serving:
 		for _, c := range r.stopServing() {
 			t.tasks.spawn(func(context.Context) { r.disconnect(c.RemotePeer(), "unpublished", c) })

@@ -43,9 +43,9 @@ func (g *Gate) isPubsub(id protocol.ID) bool {
 	return registered
 }
 
-// gatesByTopic reports whether id is the protocol of a pubsub that the application uses too, or that p may read.
-func (g *Gate) gatesByTopic(p peer.ID, id protocol.ID) bool {
-	return g.isPubsub(id) && (!g.ownsHost.Load() || g.mayBeReader(p))
+// gatesByTopic reports whether one of ids is the protocol of a pubsub that the application uses too, or that p may read.
+func (g *Gate) gatesByTopic(p peer.ID, ids ...protocol.ID) bool {
+	return slices.ContainsFunc(ids, g.isPubsub) && (!g.ownsHost.Load() || g.mayBeReader(p))
 }
 
 // closedToReader reports whether this node is a reader, which neither uses nor serves the protocols of members.
@@ -84,14 +84,21 @@ func bare(h host.Host) host.Host {
 	return h
 }
 
-// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout.
-func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID) error {
-	if h.gate.Admits(p) {
+// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout. A stream with
+// the protocols ids waits only until it can be gated by topic: a reader may connect before this node has begun to serve it.
+func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID, ids ...protocol.ID) error {
+	if h.gate.Admits(p) || h.gate.gatesByTopic(p, ids...) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
-	return h.gate.await(ctx, p, func() bool { return h.Network().Connectedness(p) == network.NotConnected })
+	err := h.gate.await(ctx, p, func() bool {
+		return h.Network().Connectedness(p) == network.NotConnected || h.gate.gatesByTopic(p, ids...)
+	})
+	if h.gate.gatesByTopic(p, ids...) {
+		return nil
+	}
+	return err
 }
 
 func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
@@ -105,26 +112,20 @@ func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...pro
 	if slices.ContainsFunc(protocols, h.gate.closedToReader) {
 		return nil, fmt.Errorf("%w: this node is only a reader", ErrNotAdmitted)
 	}
-	if slices.ContainsFunc(protocols, func(id protocol.ID) bool { return h.gate.gatesByTopic(p, id) }) {
-		s, err := h.Host.NewStream(ctx, p, protocols...)
-		if err != nil {
+	if noDial, _ := network.GetNoDial(ctx); !noDial && !h.gate.Admits(p) {
+		if err := h.Host.Connect(ctx, peer.AddrInfo{ID: p}); err != nil {
 			return nil, err
 		}
-		return h.gate.topics.Outbound(s), nil
 	}
-	if !h.gate.Admits(p) {
-		if noDial, _ := network.GetNoDial(ctx); !noDial {
-			if err := h.Host.Connect(ctx, peer.AddrInfo{ID: p}); err != nil {
-				return nil, err
-			}
-		}
-		if err := h.awaitAdmission(ctx, p); err != nil {
-			return nil, err
-		}
+	if err := h.awaitAdmission(ctx, p, protocols...); err != nil {
+		return nil, err
 	}
 	s, err := h.Host.NewStream(ctx, p, protocols...)
 	if err != nil {
 		return nil, err
+	}
+	if h.gate.gatesByTopic(p, protocols...) {
+		return h.gate.topics.Outbound(s), nil
 	}
 	h.gate.protocols.LoadOrStore(s.Protocol(), true)
 	if !h.gate.Admits(p) { // it was revoked meanwhile, and resetStreams may have missed s
@@ -156,11 +157,12 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 			_ = s.Reset()
 			return
 		}
+		err := h.awaitAdmission(context.Background(), p, id)
 		if g.gatesByTopic(p, id) {
 			g.topics.Inbound(handler)(s)
 			return
 		}
-		if h.awaitAdmission(context.Background(), p) == nil {
+		if err == nil {
 			g.protocols.LoadOrStore(s.Protocol(), true)
 		}
 		if g.Admits(p) && !g.closedToReader(id) {

@@ -48,7 +48,7 @@ func (s *Server) explainReadOnly(e *Error) {
 	if self := s.node.Info().ID; s.isReadOnly(self) {
 		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
 		if s.full.Replica().IsReader() {
-			e.Hint = "this node is a reader: make the change on a member"
+			e.Hint = "this node is a reader: use a member instead"
 		}
 	}
 }
