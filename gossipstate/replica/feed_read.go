@@ -106,7 +106,7 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 	id, _ := linkID(p) // no list names the zero ID
 	if err := r.do(ctx, func(t *loop) {
 		s.Sync, t.feed.fetching = t.NewSync(id), true
-		t.redial.stopDialling()
+		t.redial.endOutage(time.Now())
 	}); err != nil {
 		return g, err
 	}

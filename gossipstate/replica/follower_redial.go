@@ -79,6 +79,8 @@ type redialer struct {
 
 	metNode bool      // this process has been connected to a node of the network
 	next    time.Time // the earliest time of the next round; zero before the first
+	since   time.Time // when the outage began; zero while the follower is served
+	slow    bool      // see fastRedialFor
 	stored  []byte    // the knownRecord
 }
 
@@ -93,11 +95,15 @@ func (d *redialer) remember(node peer.AddrInfo) *target {
 	return t
 }
 
-func (d *redialer) stopDialling() {
+// endOutage stops all dialers, so that the next outage begins without a backoff.
+func (d *redialer) endOutage(now time.Time) {
 	for _, t := range slices.Concat(d.known, d.guesses) {
 		t.stopDialling()
 	}
-	d.guesses = nil
+	if d.slow {
+		d.next = now
+	}
+	d.guesses, d.since, d.slow = nil, time.Time{}, false
 }
 
 // loadKnown begins with Config.Peers and the nodes that an earlier process has stored.
@@ -160,25 +166,44 @@ func (t *loop) redials() bool {
 func (t *loop) maintainConnection(now time.Time) {
 	d := &t.redial
 	if !t.redials() {
-		d.stopDialling() // a reader may have become a member
+		d.endOutage(now) // a reader may have become a member
 		return
 	}
 	unserved := t.CheckSources(now)
 	if len(unserved) == 0 || t.feed.fetching {
-		d.stopDialling()
+		d.endOutage(now)
 		t.saveKnown()
 		return
 	}
-	if now.Before(d.next) {
-		return
+	if d.since.IsZero() {
+		d.since = now
+	}
+	if !now.Before(d.next) {
+		t.dialRound(unserved[t.rng.IntN(len(unserved))], now)
+	}
+}
+
+// dialRound begins to dial some more peers that may hold topic.
+func (t *loop) dialRound(topic string, now time.Time) {
+	d := &t.redial
+	if !d.slow && now.Sub(d.since) > fastRedialFor && detectsBlackHoles(t.r.bare) {
+		d.slow = true
+		for _, target := range slices.Concat(d.known, d.guesses) {
+			if target.stop != nil {
+				target.stopDialling()
+				t.startDialling(target)
+			}
+		}
 	}
 	count := dialsInRound
 	if isFirst := d.next.IsZero() && !d.metNode; isFirst && len(d.known) > 0 {
 		count = 1 // one node is enough, and each connection takes a reader's slot
 	} else {
-		t.guessMember(unserved[t.rng.IntN(len(unserved))])
+		t.guessMember(topic)
 	}
-	d.next = now.Add(policy.MaintainEvery / 2)
+	if d.next = now.Add(policy.MaintainEvery / 2); d.slow {
+		d.next = now.Add(slowRedial)
+	}
 	t.guessFromPeerstore()
 	for _, known := range d.known {
 		if known.stop == nil && count > 0 {
@@ -186,6 +211,14 @@ func (t *loop) maintainConnection(now time.Time) {
 			count--
 		}
 	}
+}
+
+// redialAtOnce ends the backoff after a transfer that has made progress, because a relay may have cut it.
+func (t *loop) redialAtOnce() {
+	now := time.Now()
+	t.redial.endOutage(now)
+	t.redial.next = now
+	t.maintainConnection(now)
 }
 
 // guessMember dials a holder of topic at the addresses that it has published.
@@ -202,7 +235,9 @@ func (t *loop) guessMember(topic string) {
 		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.Holding(m.Owner, topic) == holder.Lacks
 	})
 	for _, member := range holder.Sample(t.rng, holders, maxGuesses/2) {
-		t.guess(t.dialTarget(member.Owner))
+		if p := t.dialTarget(member.Owner); t.redial.known.find(p) == nil { // otherwise its dialer now has these addresses too
+			t.guess(p)
+		}
 	}
 }
 
@@ -249,6 +284,9 @@ func (t *loop) startDialling(target *target) {
 	cfg := bootstrap.DefaultConfig()
 	cfg.Addrs, cfg.Resolver, cfg.Logger = []peer.AddrInfo{target.info}, hostResolves{}, t.r.log
 	cfg.MinBackoff, cfg.MaxBackoff, cfg.SpareBackoff = redialMin, redialMax, redialSpare
+	if t.redial.slow && mayBePublic(target.info) {
+		cfg.MinBackoff, cfg.MaxBackoff = slowRedial, slowRedial
+	}
 	cfg.Enough = func() bool { return true } // selects SpareBackoff for a node that is full or refuses this host
 	ctx, stop := context.WithCancel(t.tasks.ctx)
 	target.stop = stop

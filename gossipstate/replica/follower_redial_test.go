@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -19,14 +20,24 @@ func withPeers(peers ...peer.AddrInfo) nodeOption {
 	return withConfig(func(cfg *Config) { cfg.Peers = peers })
 }
 
+// asPromptFollower starts a follower whose host does not detect black holes, and which therefore keeps redialling quickly.
+func asPromptFollower() nodeOption {
+	return func(s *nodeSetup) {
+		s.follows = true
+		s.host = append(s.host, libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil))
+	}
+}
+
 func TestFollowerKeepsTryingANodeThatIsNotThereYet(t *testing.T) {
 	for name, start := range map[string]func(*cluster, *node) *node{
-		"given": func(c *cluster, n *node) *node { return c.start(asFollower(), withPeers(*host.InfoFromHost(n.host))) },
+		"given": func(c *cluster, n *node) *node {
+			return c.start(asPromptFollower(), withPeers(*host.InfoFromHost(n.host)))
+		},
 		"given without ID": func(c *cluster, n *node) *node {
-			return c.start(asFollower(), withPeers(peer.AddrInfo{Addrs: n.host.Addrs()}))
+			return c.start(asPromptFollower(), withPeers(peer.AddrInfo{Addrs: n.host.Addrs()}))
 		},
 		"failed Connect": func(c *cluster, n *node) *node {
-			follower := c.start(asFollower())
+			follower := c.start(asPromptFollower())
 			require.Error(c.t, follower.host.Connect(c.t.Context(), *host.InfoFromHost(n.host)))
 			return follower
 		},
@@ -51,14 +62,14 @@ func TestFollowerStartsOfflineAndFindsItsStoredNode(t *testing.T) {
 		c, disk := newCluster(t), withStore(openStore(t, t.TempDir()))
 		n := c.start()
 		n.set(t, "color", "teal")
-		follower := c.start(asFollower(), disk)
+		follower := c.start(asPromptFollower(), disk)
 		c.connect(follower, n)
 		follower.comesToBe(ContactCurrent)
 		time.Sleep(2 * time.Second) // the next maintenance stores both
 		follower.kill()
 
 		c.partition(func(index int) int { return index })
-		follower = c.start(asFollower(), disk)
+		follower = c.start(asPromptFollower(), disk)
 		n.set(t, "color", "red")
 		time.Sleep(time.Minute)
 		require.Equal(t, "teal", follower.get(t, "color"))
@@ -98,6 +109,7 @@ func (c *cluster) behindRelay(n *node) peer.AddrInfo {
 
 func TestFollowerWorksOverALimitedRelay(t *testing.T) {
 	follow := func(t *testing.T, c *cluster, n *node, options ...nodeOption) {
+		n.awaitReady(t)
 		n.writeLarge(t, randomValue) // six times what the relay allows one connection
 		follower := c.start(append(options, asFollower(), asGuest(), withPeers(c.behindRelay(n)))...)
 		within(t, 30*time.Second, "the keys arrive", func() bool { return len(follower.get(t, "large/79")) > 0 })

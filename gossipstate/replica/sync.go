@@ -79,7 +79,13 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 	}
 	unfinished := (!result.OK || result.Truncated) && result.Repaired+result.Staged > 0
 	if unfinished && stream.Conn().Stat().Limited {
-		r.do(ctx, func(t *loop) { t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, stream.Conn(), id) }) })
+		r.do(ctx, func(t *loop) {
+			if r.follows {
+				t.redialAtOnce()
+			} else {
+				t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, stream.Conn(), id) })
+			}
+		})
 	}
 	return err
 }
@@ -195,6 +201,9 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		}
 		if !t.Syncs.CaughtUp().IsZero() {
 			t.noteFirstSync()
+		}
+		if r.follows && err == nil {
+			t.maintainConnection(now) // the outage may have ended
 		}
 		t.dueSyncs(now)
 	})
