@@ -189,7 +189,7 @@ type Worker struct {
 	Running  int     `json:"running"`
 	Done     int     `json:"done"`
 	Canceled int     `json:"canceled"`
-	Kernel   string  `json:"kernel,omitempty" doc:"the code that scans sha256d jobs on this node: sha-ni, avx2 or go"`
+	Kernel   string  `json:"kernel,omitempty" doc:"the code that scans sha256d jobs on this node: avx512, sha-ni, avx2 or go"`
 }
 
 // Problem is a condition that may need an operator's attention.

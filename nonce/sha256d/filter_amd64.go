@@ -13,3 +13,8 @@ func filterSHA(mid *[8]uint32, start *[8]uint32, words *[4]uint32, top uint32, f
 //
 //go:noescape
 func filterAVX2(mid *[8]uint32, start *[8]uint32, words *[4]uint32, top uint32, first uint32, count uint32) uint32
+
+// filterAVX512 is a filter that hashes sixteen nonces at once. It needs AVX-512 F and BW.
+//
+//go:noescape
+func filterAVX512(mid *[8]uint32, start *[8]uint32, words *[4]uint32, top uint32, first uint32, count uint32) uint32

@@ -25,8 +25,8 @@ var plain = path{name: "go"}
 // chosen is the path of every Kernel.
 var chosen = choose(assemblyPaths())
 
-// Implementation returns the name of the code with which a Kernel scans: "sha-ni" or "avx2" for assembly that uses these amd64
-// extensions, or "go". It is chosen when the program starts, as the fastest that the CPU supports and that passes a check against plain Go.
+// Implementation returns the name of the code with which a Kernel scans: "avx512", "sha-ni" or "avx2" for assembly that uses these
+// amd64 extensions, or "go". It is chosen when the program starts, as the fastest that the CPU supports and that passes a check against plain Go.
 func Implementation() string { return chosen.name }
 
 // choose returns the first of paths that passes the self-check, or plain.

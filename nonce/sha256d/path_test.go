@@ -34,13 +34,13 @@ func TestEveryPathFindsTheRealBlocks(t *testing.T) {
 			header := mustHeader(t, b.header)
 			k := p.kernel(header, mustTarget(t, header))
 			// The nonce falls into every lane, and on both sides of the boundary between two calls.
-			for before := uint64(maxCall - 9); before < maxCall+9; before++ {
+			for before := uint64(maxCall - 17); before < maxCall+17; before++ {
 				hit, ok := k.Scan(nonce.Range{Start: b.nonce - before, End: b.nonce + 1})
 				require.True(t, ok, "block %s from %d before", b.name, before)
 				require.Equal(t, b.nonce, hit.Nonce)
 				require.Equal(t, b.hash, hit.Hash.String())
 			}
-			for before := range uint64(18) {
+			for before := range uint64(34) {
 				require.Empty(t, k.hits(nonce.Range{Start: b.nonce - before, End: b.nonce}), "the range ends before the nonce")
 			}
 		}

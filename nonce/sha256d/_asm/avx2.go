@@ -197,11 +197,11 @@ func (g *avx2Generator) round(i int) {
 	VPADDD(roundSigma1.of(e), h, h)
 	VPADDD(h, d, d)
 
-	ab, majority := YMM(), g.bc
+	ab, votes := YMM(), g.bc
 	VPXOR(a, b, ab)
-	VPAND(ab, majority, majority)
-	VPXOR(b, majority, majority)
-	VPADDD(majority, h, h)
+	VPAND(ab, votes, votes)
+	VPXOR(b, votes, votes)
+	VPADDD(votes, h, h)
 	VPADDD(roundSigma0.of(a), h, h)
 	g.state, g.bc = [8]reg.VecVirtual{h, a, b, s[2], d, e, f, s[6]}, ab
 }

@@ -36,6 +36,7 @@ func main() {
 	build.ConstraintExpr("!purego")
 	generateSHA()
 	generateAVX2()
+	generateAVX512()
 	build.Generate()
 }
 
