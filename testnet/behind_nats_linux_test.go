@@ -4,9 +4,11 @@ package testnet
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -190,4 +192,40 @@ func TestWholeProductWorksBehindNATs(t *testing.T) {
 	t.Log("a feed")
 	n.cli(first, "access", "publish", "prices")
 	n.cli(first, "state", "set", "tea", "3", "--topic", "prices", "--wait", "all")
+}
+
+func TestBrowserFollowsANodeThroughARelay(t *testing.T) {
+	t.Parallel()
+	const client = "../gossipstate/js"
+	if _, err := os.Stat(client + "/node_modules/@libp2p/circuit-relay-v2"); err != nil {
+		t.Skip("needs 'npm ci' in " + client)
+	}
+	if _, err := exec.LookPath("chromium"); err != nil {
+		t.Skip(err)
+	}
+	hosts := newLab(t, 1, lab.Symmetric, lab.Symmetric)
+	k, n := startKubo(t, hosts), newFaultNet(t, hosts)
+	k.configure("Addresses.Swarm", `["/ip4/0.0.0.0/tcp/4001", "/ip4/0.0.0.0/tcp/4002/ws"]`)
+	k.kill()
+	k.start()
+	name := n.placed(t, n.start(t, 1, nil, "--static-relay", k.addr))
+	address := strings.Replace(k.addr, "/tcp/4001", "/tcp/4002/ws", 1) + "/p2p-circuit/p2p/" + n.plan.Nodes[1].ID
+
+	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	require.NoError(t, err)
+	defer output.Close()
+	page := exec.Command("node", client+"/test/show-page.js", address)
+	page.Stdout, page.Stderr = output, output
+	input, err := page.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, hosts.Start(2, page))
+	for _, color := range []string{"teal", "amber"} {
+		n.set(name, "color", color)
+		n.poll(n.within(2*soon), "the page to show "+color, func() (any, bool) {
+			text, _ := os.ReadFile(output.Name())
+			return string(text), bytes.Contains(text, []byte(color+"\n"))
+		})
+		t.Log("the page shows", color)
+	}
+	require.NoError(t, errors.Join(input.Close(), page.Wait()))
 }

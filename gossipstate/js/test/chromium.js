@@ -13,8 +13,8 @@ const executablePath = process.env.CHROMIUM ??
 
 export const skip = !executablePath && 'chromium is not on PATH, and CHROMIUM does not name it'
 
-/** source holds the options of esbuild that name the page's script. */
-export async function startBrowser(defer, source) {
+/** source holds the options of esbuild that name the page's script. The page can reach only loopback and otherHosts. */
+export async function startBrowser(defer, source, otherHosts = []) {
   const bundle = await build({ ...source, bundle: true, format: 'esm', write: false })
   const server = createServer((request, response) => {
     if (request.url === '/page.js') response.setHeader('Content-Type', 'text/javascript').end(bundle.outputFiles[0].contents)
@@ -22,7 +22,8 @@ export async function startBrowser(defer, source) {
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   defer(() => server.close().closeAllConnections())
-  const args = ['--disable-background-networking', '--allow-loopback-in-peer-connection', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
+  const rules = ['MAP * ~NOTFOUND', ...['127.0.0.1', ...otherHosts].map((host) => `EXCLUDE ${host}`)].join(', ')
+  const args = ['--disable-background-networking', '--allow-loopback-in-peer-connection', `--host-resolver-rules=${rules}`]
   const browser = await chromium.launch({ executablePath, args, timeout: DEADLINE })
   defer(() => browser.close())
   return { browser, server }

@@ -2,6 +2,7 @@
 
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
+import { circuitRelayTransport } from '@libp2p/circuit-relay-v2'
 import { gossipsub } from '@libp2p/gossipsub'
 import { identify } from '@libp2p/identify'
 import { webRTCDirect } from '@libp2p/webrtc'
@@ -11,7 +12,7 @@ import { createLibp2p } from 'libp2p'
 import { follow, messageId } from '../src/index.js'
 
 const libp2p = await createLibp2p({
-  transports: [webSockets(), webTransport(), webRTCDirect({ rtcConfiguration: { iceServers: [] } })],
+  transports: [webSockets(), webTransport(), webRTCDirect({ rtcConfiguration: { iceServers: [] } }), circuitRelayTransport()],
   connectionEncrypters: [noise()],
   streamMuxers: [yamux()],
   connectionGater: { denyDialMultiaddr: () => false },
