@@ -27,7 +27,8 @@ type merged struct {
 	buckets []*leaf
 	leaves  int
 
-	contests uint64 // see State.Contests
+	contests  uint64   // see State.Contests
+	contested []string // the keys of the latest contests, in a ring of maxContested
 
 	guard Guard // may be nil
 	pins  any   // see State.Pin; use pinsOf

@@ -97,7 +97,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if shared {
 		other = m.swap(before, next)
 		if other != nil || (Record{*owner, &like.entry}).write().Copy {
-			m.contests++
+			m.noteContest(key)
 		}
 	}
 	now := m.expiry.visible(Record{*owner, next.content()})

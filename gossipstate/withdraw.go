@@ -68,6 +68,32 @@ func (s *State) Contested(owner ID) (all []Record) {
 // Contests counts the changes of adopted copies, and of entries under shared keys that several owners have written.
 func (s *State) Contests() uint64 { return s.merged.contests }
 
+// maxContested is how many contests a State remembers. Guess: ten seconds of a busy topic.
+const maxContested = 1024
+
+func (m *merged) noteContest(key string) {
+	if len(m.contested) < maxContested {
+		m.contested = append(m.contested, key)
+	} else {
+		m.contested[m.contests%maxContested] = key
+	}
+	m.contests++
+}
+
+// ContestedSince returns, sorted, the keys of the changes that Contests has counted since it returned count. complete is false, and
+// there are no keys, if those were more than 1,024.
+func (s *State) ContestedSince(count uint64) (keys []string, complete bool) {
+	m := &s.merged
+	if m.contests-count > maxContested {
+		return nil, false
+	}
+	for i := count; i < m.contests; i++ {
+		keys = append(keys, m.contested[i%maxContested])
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys), true
+}
+
 // HasShared reports whether owner has an entry under a shared key, which may be a tombstone.
 func (s *State) HasShared(owner ID) (has bool) {
 	if c := s.owners[owner]; c != nil {

@@ -90,11 +90,11 @@ func (k *Keeper) Yield(other gossipstate.ID, now time.Time) {
 }
 
 // Step decides what to write now. It does one slice of a pass over the entries of this node and of the gone owners, and begins a pass
-// only if something has changed since the last one. What is not committed is returned again by a later call.
+// only if something has changed that affects the last one. What is not committed is returned again by a later call.
 func (k *Keeper) Step(v *View) (plan Plan) {
 	gone := k.absentees(v)
 	in := inputsOf(v, gone)
-	if k.current == nil && !k.hurried && k.last != nil && !k.last.outdated(v, in) {
+	if k.current == nil && !k.hurried && k.last != nil && k.last.stillHolds(v, in) {
 		k.schedule(v.Now)
 		return Plan{}
 	}
@@ -112,8 +112,8 @@ func (k *Keeper) schedule(now time.Time) {
 	k.next = now.Add(k.cfg.period())
 	if k.Busy() {
 		k.next = now
-	} else if at := k.last.again; !at.IsZero() && at.Before(k.next) {
-		k.next = at
+	} else {
+		k.next = k.last.nextChange(k.next)
 	}
 }
 
@@ -154,8 +154,8 @@ func (k *Keeper) AtRisk(v *View) (keys []string) {
 
 // Inherits reports whether View.Inherited is true for an entry of this node. known is false until a pass has shown that.
 func (k *Keeper) Inherits() (inherits, known bool) {
-	if k.current != nil && k.current.inherits {
+	if k.current != nil && k.current.inherited != "" {
 		return true, true
 	}
-	return k.last != nil && k.last.inherits, k.last != nil
+	return k.last != nil && k.last.inherited != "", k.last != nil
 }

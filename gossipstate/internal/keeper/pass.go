@@ -42,10 +42,11 @@ type pass struct {
 	delays map[turnGroup]time.Duration
 
 	remainders map[gossipstate.ID]*Remainder
-	inherits   bool
-	wrote      bool        // it has returned mutations, which the next pass must check
-	again      time.Time   // when time alone changes the result; zero if it never does
-	starvedAt  wire.Limits // the size of this node's state when a copy did not fit; zero if all did
+	inherited  string               // the key of one entry for which View.Inherited is true; "" if there is none
+	expiring   map[string]time.Time // when to examine these keys again
+	wrote      bool                 // it has returned mutations, which the next pass must check
+	again      time.Time            // when time alone changes the result; zero if it never does
+	starvedAt  wire.Limits          // the size of this node's state when a copy did not fit; zero if all did
 }
 
 // turnGroup is a set of keys for which members take their turns in the same order.
@@ -58,7 +59,7 @@ type turnGroup struct {
 func (k *Keeper) newPass(v *View, gone absentees, in inputs) *pass {
 	p := &pass{
 		k: k, in: in, gone: gone, delays: map[turnGroup]time.Duration{},
-		remainders: map[gossipstate.ID]*Remainder{},
+		remainders: map[gossipstate.ID]*Remainder{}, expiring: map[string]time.Time{},
 	}
 	if len(in.gone) > 0 {
 		p.budget = budgetOf(v, k.self)
@@ -73,15 +74,6 @@ func (k *Keeper) newPass(v *View, gone absentees, in inputs) *pass {
 // order puts the longest-known owners first, so that a flood of new owners cannot use up the budget.
 func (p *pass) order(a, b gossipstate.ID) int {
 	return cmp.Or(p.gone[a].known.Compare(p.gone[b].known), a.Compare(b))
-}
-
-// outdated reports whether a new pass could have another result.
-func (p *pass) outdated(v *View, in inputs) bool {
-	own, _, _ := v.State.Digest(p.k.self)
-	return p.wrote || !p.again.IsZero() && !v.Now.Before(p.again) ||
-		int(own.Entries) < p.starvedAt.Entries || int(own.Bytes) < p.starvedAt.Bytes ||
-		in.contests != p.in.contests || in.access != p.in.access || in.full != p.in.full || in.quota != p.in.quota ||
-		!maps.Equal(in.gone, p.in.gone)
 }
 
 // reached reports whether the time at has come. If not, it arranges for a pass at that time.
@@ -103,7 +95,9 @@ func (p *pass) advance(v *View, plan *Plan) (done bool) {
 	done = p.slice(v.State, list, func(r gossipstate.Record) {
 		if r.Owner == p.k.self {
 			p.budget.holds(r)
-			p.inherits = p.inherits || v.Inherited(r)
+			if p.inherited == "" && v.Inherited(r) {
+				p.inherited = r.Entry.Key
+			}
 		}
 		s := v.standingOf(r.Entry.Key)
 		if s == nil {
@@ -119,15 +113,6 @@ func (p *pass) advance(v *View, plan *Plan) (done bool) {
 	})
 	p.wrote = p.wrote || len(plan.Withdraw)+len(plan.Reassert)+len(plan.Adopt) > 0
 	return done
-}
-
-// awaitExpiry arranges for a pass after r expires, at most one per period.
-func (p *pass) awaitExpiry(v *View, r gossipstate.Record) {
-	const year = 365 * 24 * 3600 * 1000 // in ms; a peer chooses Expires
-	if r.Live() && r.Entry.Expires > v.wall() {
-		left := time.Duration(min(r.Entry.Expires-v.wall(), year)) * time.Millisecond
-		p.reached(v, v.Now.Add(max(left, p.k.cfg.period())))
-	}
 }
 
 // maintain decides about an entry of this node that is a copy, or that competes with others.

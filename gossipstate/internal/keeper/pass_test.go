@@ -123,3 +123,40 @@ func TestUptimeExcludesOutages(t *testing.T) {
 	}
 	require.Len(t, d, maxOutages)
 }
+
+func TestContestedKeysCauseNoPassOverAdoptedOnes(t *testing.T) {
+	w := newNetwork(t, 3)
+	writer, keeper, other := w.nodes[0], w.nodes[1], w.nodes[2]
+	writer.setMany(100)
+	require.Equal(t, 100, keeper.outlive(writer))
+	require.Zero(t, keeper.step())
+	last := keeper.last
+	for i := range 20 {
+		expires := uint64(w.now.Add(15 * time.Second).UnixMilli())
+		for _, key := range []string{"unrelated", fmt.Sprint("k/", i), "k/0"} {
+			keeper.set(key, "mine")
+			other.hear(writer, keeper)
+			other.commit(gossipstate.Mutation{Key: key, Value: []byte("theirs"), Expires: expires})
+			keeper.hear(other)
+		}
+		w.wait(10 * time.Second)
+		require.Zero(t, keeper.step())
+		require.Same(t, last, keeper.last, "round %d", i)
+	}
+}
+
+func TestOverwritingTheLastOrphanEndsTheNeedForItsCopy(t *testing.T) {
+	w := newNetwork(t, 3)
+	writer, reader, other := w.nodes[0], w.nodes[1], w.nodes[2]
+	reader.cfg.Keep = false
+	writer.set("k", "v")
+	reader.outlive(writer)
+	left, _ := reader.Remainder(reader.state, writer.self)
+	require.True(t, left.Needed)
+	other.hear(writer)
+	other.set("k", "w")
+	reader.hear(other)
+	reader.step()
+	left, _ = reader.Remainder(reader.state, writer.self)
+	require.False(t, left.Needed)
+}
