@@ -94,7 +94,7 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 
 // resumeDisputes follows a start. Disputes are not stored, but one about a raised write follows from the entries.
 func (t *topic) resumeDisputes() {
-	for _, p := range t.sortedPins() {
+	for p := range t.sortedPins() {
 		if r := t.state.Latest(p.Entry.Key); r.Entry != nil && t.isRaised(r) {
 			t.pinAgainst(r, dispute{ground: raised})
 		}

@@ -5,6 +5,8 @@ package lifetime
 
 import (
 	"bytes"
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,6 +34,9 @@ type pin struct {
 	unnamed bool
 	dispute dispute
 }
+
+// footprint returns about how many bytes of memory p takes.
+func (p pin) footprint() int64 { return int64(TombstoneBytes + len(p.Entry.Value)) }
 
 type pins struct {
 	byKey   map[string]pin
@@ -282,7 +287,16 @@ func (t *topic) endPin(key string) {
 	}
 }
 
-func (t *topic) sortedPins() []pin { return t.pinsWhere(func(pin) bool { return true }) }
+// sortedPins yields the pins in the order of their keys, without copying them all. The caller may change or end them meanwhile.
+func (t *topic) sortedPins() iter.Seq[pin] {
+	return func(yield func(pin) bool) {
+		for _, key := range slices.Sorted(maps.Keys(t.pins.byKey)) {
+			if p, pinned := t.pins.byKey[key]; pinned && !yield(p) {
+				return
+			}
+		}
+	}
+}
 
 // pinsWhere returns the pins that satisfy ok, sorted by key.
 func (t *topic) pinsWhere(ok func(pin) bool) []pin {
@@ -311,7 +325,7 @@ func (t *topic) checkPins() {
 	if len(t.pins.byKey) == 0 {
 		return
 	}
-	for _, p := range t.sortedPins() {
+	for p := range t.sortedPins() {
 		switch {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
@@ -329,11 +343,18 @@ func (t *topic) checkPins() {
 // limitPins ends the oldest replaced pins if they take twice the memory budget. That needs several snapshots without a
 // review, as on a node whose memory is full. Such a node is not current.
 func (t *topic) limitPins() {
+	room := 2 * int64(t.node.Space(t.name).Budget)
+	var used int64
+	for _, p := range t.pins.byKey {
+		used += p.footprint()
+	}
+	if used <= room {
+		return
+	}
 	all := t.pinsWhere(func(p pin) bool { return p.kind == replaced })
 	slices.SortStableFunc(all, func(a, b pin) int { return b.since.Compare(a.since) })
-	room := 2 * int64(t.node.Space(t.name).Budget)
 	for _, p := range all {
-		if room -= int64(TombstoneBytes + len(p.Entry.Value)); room < 0 && p.since.Before(all[0].since) {
+		if room -= p.footprint(); room < 0 && p.since.Before(all[0].since) {
 			t.endDeleted(p)
 		}
 	}

@@ -2,12 +2,16 @@ package lifetime
 
 import (
 	"crypto/ed25519"
+	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // receive applies a change of another owner on main, as if that owner had sent it.
@@ -62,4 +66,58 @@ func TestAWithdrawalDoesNotReplaceAnOlderValue(t *testing.T) {
 
 	a.receive(first, gossipstate.Mutation{Key: "k", Value: []byte("new"), Clock: 3})
 	require.Equal(t, "new", string(state.Get("k").Entry.Value))
+}
+
+// pinMany pins values that no copy holds, as a snapshot does after a mass delete. Every third one is an orphan.
+func (a *authority) pinMany(count int) {
+	main, owner := a.topics["main"], newSigner(1).id
+	for i := range count {
+		version := wire.Version(i + 1)
+		entry := &wire.Entry{Key: fmt.Sprintf("key/%05d", i), Value: []byte("value"), Version: version, Clock: 1}
+		p := pin{since: a.clock}
+		p.Record, p.source = gossipstate.Record{Owner: owner, Entry: entry}, origin.Source{Owner: owner, Generation: 1, Version: version}
+		if i%3 == 0 {
+			p.kind = orphaned
+		}
+		main.setPin(p, Synced)
+	}
+	a.Ready()
+}
+
+func TestManyPinsAreStoredWhole(t *testing.T) {
+	a := newAuthority(t)
+	a.pinMany(3*maxGroup + 1)
+	main := a.topics["main"]
+	want := maps.Clone(main.pins.byKey)
+	main.endPin("key/00001")
+	main.openGap(newSigner(1).id, 7)
+
+	record, err := main.encodePins()
+	require.NoError(t, err)
+	restarted := newAuthority(t).topics["main"]
+	require.NoError(t, restarted.decodePins(record))
+	require.Equal(t, want, restarted.pins.byKey)
+	require.Equal(t, main.reviews.gaps, restarted.reviews.gaps)
+}
+
+func TestEndingManyPinsReportsEachDeleteOnceInFewChanges(t *testing.T) {
+	const count = 4 * maxJoined
+	a := newAuthority(t)
+	a.pinMany(count)
+	main := a.topics["main"]
+	want := slices.Sorted(maps.Keys(main.pins.byKey))
+
+	for p := range main.sortedPins() {
+		main.endDeleted(p)
+	}
+	changes := a.Ready().Changes
+	var deleted []string
+	for _, c := range changes {
+		for _, event := range c.Events {
+			require.Equal(t, gossipstate.EventDelete, event.Kind)
+			deleted = append(deleted, event.Key)
+		}
+	}
+	require.Equal(t, want, deleted)
+	require.Len(t, changes, count/maxJoined)
 }

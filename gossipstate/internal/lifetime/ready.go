@@ -74,10 +74,30 @@ func (e *Engine) Ready() *Ready {
 	return &taken
 }
 
+// emit reports events that are sorted by key. They join the previous Change where they can, because a Change takes more
+// memory than an event, and a review may end the pins of all keys at once.
 func (t *topic) emit(events []gossipstate.Event, cause Cause) {
-	if len(events) > 0 {
-		t.ready.Changes = append(t.ready.Changes, Change{Topic: t.name, Events: events, Cause: cause})
+	if len(events) == 0 {
+		return
 	}
+	next := Change{Topic: t.name, Events: events, Cause: cause}
+	if n := len(t.ready.Changes); n > 0 && t.ready.Changes[n-1].continuesWith(&next) {
+		previous := &t.ready.Changes[n-1]
+		previous.Events = append(previous.Events, events...)
+		return
+	}
+	t.ready.Changes = append(t.ready.Changes, next)
+}
+
+// maxJoined is the number of events at which a Change takes no more, so that its slice is never copied at a large size.
+const maxJoined = 256
+
+// continuesWith reports whether c can take the events of next, and still name each key once and in order.
+func (c *Change) continuesWith(next *Change) bool {
+	if c.Topic != next.Topic || c.Cause != next.Cause || c.Dropped.Version != 0 {
+		return false
+	}
+	return len(c.Events) < maxJoined && c.Events[len(c.Events)-1].Key < next.Events[0].Key
 }
 
 func (t *topic) override(reason Reason, keys []string) {

@@ -3,10 +3,13 @@ package lifetime
 // This file holds what an Engine stores for each topic, apart from the copies.
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -27,7 +30,7 @@ const (
 // storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
 // that a write rule hides kind 2.
 type storedPins struct {
-	Groups []storedGroup `json:"groups"`
+	Groups []storedGroup `json:"groups,omitzero"`
 	Gaps   []byte        `json:"gaps"` // rows, as in a report
 
 	OldDisk []byte `json:"old_disk,omitzero"` // rows like Gaps; see oldDisk
@@ -41,6 +44,9 @@ type storedHandover struct {
 	Value     []byte `json:"value"`
 	Inherited bool   `json:"inherited"`
 }
+
+// maxGroup bounds the pins in one storedGroup, and so the memory for encoding it.
+const maxGroup = 1024
 
 type storedGroup struct {
 	Kind    pinKind  `json:"kind"`
@@ -218,40 +224,76 @@ func (d droppedTime) encode() []byte {
 	return binary.AppendUvarint(nil, d.latest)
 }
 
+// encodePins returns the topic's storedPins as JSON. It encodes one small group at a time into a buffer of about the final
+// size, because a mass delete can leave as many pins as there were keys.
 func (t *topic) encodePins() ([]byte, error) {
-	ended, gaps := maps.Clone(t.pins.ended), map[wire.ID]wire.Version{}
-	for key := range t.pins.byKey {
-		delete(ended, key)
-	}
+	gaps := map[wire.ID]wire.Version{}
 	maps.Copy(gaps, t.reviews.closed)
 	maps.Copy(gaps, t.reviews.gaps)
-	if len(t.pins.byKey)+len(ended)+len(gaps) == 0 && !t.oldDisk.mixed {
+	if len(t.pins.byKey)+len(t.pins.ended)+len(gaps) == 0 && !t.oldDisk.mixed {
 		return nil, nil
 	}
-	stored := storedPins{
-		Groups: append(groupPins(t.pins.byKey, false), groupPins(ended, true)...),
-		Gaps:   appendRows(nil, positionsOf(gaps)),
-	}
+	stored := storedPins{Gaps: appendRows(nil, positionsOf(gaps))}
 	if t.oldDisk.mixed {
 		stored.OldDisk = appendRows(nil, positionsOf(t.oldDisk.versions))
 	}
-	return json.Marshal(stored)
+	fields, err := json.Marshal(stored)
+	if err != nil {
+		return nil, err
+	}
+	b := make([]byte, 0, len(fields)+encodedSize(t.pins.byKey)+encodedSize(t.pins.ended))
+	b = append(b, bytes.TrimSuffix(fields, []byte("}"))...)
+	b = append(b, `,"groups":[`...)
+	for group := range t.storedGroups() {
+		encoded, err := json.Marshal(group)
+		if err != nil {
+			return nil, err
+		}
+		b = append(append(b, encoded...), ',')
+	}
+	return append(bytes.TrimSuffix(b, []byte(",")), "]}"...), nil
 }
 
-func groupPins(byKey map[string]pin, ended bool) (groups []storedGroup) {
-	keys := slices.Sorted(maps.Keys(byKey))
+// encodedSize estimates from above how many bytes the pins take in the record.
+func encodedSize(byKey map[string]pin) (size int) {
+	const besideEntry = 128 // the owner, the source, the entry's numbers and JSON's punctuation
+	for _, p := range byKey {
+		size += base64.StdEncoding.EncodedLen(besideEntry + p.Entry.Size())
+	}
+	return size
+}
+
+// storedGroups yields the pins, and then the ended pins of the other keys.
+func (t *topic) storedGroups() iter.Seq[storedGroup] {
+	ended := slices.DeleteFunc(slices.Sorted(maps.Keys(t.pins.ended)), func(key string) bool {
+		_, pinned := t.pins.byKey[key]
+		return pinned
+	})
+	return func(yield func(storedGroup) bool) {
+		if yieldGroups(t.pins.byKey, slices.Sorted(maps.Keys(t.pins.byKey)), false, yield) {
+			yieldGroups(t.pins.ended, ended, true, yield)
+		}
+	}
+}
+
+func yieldGroups(byKey map[string]pin, keys []string, ended bool, yield func(storedGroup) bool) (more bool) {
 	for _, kind := range []pinKind{replaced, orphaned} {
-		var entries [][]byte
-		var sources []storedSource
-		for _, key := range keys {
-			if p := byKey[key]; p.kind == kind {
-				entries = append(entries, wire.AppendEntry(p.Owner[:], p.Entry))
-				sources = append(sources, storedSource{p.source, p.unnamed})
+		for chunk := range slices.Chunk(keys, maxGroup) {
+			group := storedGroup{Kind: kind, Ended: ended}
+			var sources []storedSource
+			for _, key := range chunk {
+				if p := byKey[key]; p.kind == kind {
+					group.Entries = append(group.Entries, wire.AppendEntry(p.Owner[:], p.Entry))
+					sources = append(sources, storedSource{p.source, p.unnamed})
+				}
+			}
+			group.Sources = appendRows(nil, sources)
+			if len(sources) > 0 && !yield(group) {
+				return false
 			}
 		}
-		groups = append(groups, storedGroup{Kind: kind, Entries: entries, Sources: appendRows(nil, sources), Ended: ended})
 	}
-	return groups
+	return true
 }
 
 func (t *topic) decodePins(b []byte) error {

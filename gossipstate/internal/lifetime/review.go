@@ -363,7 +363,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 	}
 	var lost []string
 	hadTurn := t.writersHadTurn()
-	for _, p := range t.sortedPins() {
+	for p := range t.sortedPins() {
 		key, id := p.Entry.Key, idOf(p.Record)
 		orphan, pinnedThere := theirs.orphans[id.Key]
 		_, heldHere := t.state.Item(p.Owner)
