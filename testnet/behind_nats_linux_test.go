@@ -16,8 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
@@ -192,6 +194,23 @@ func TestWholeProductWorksBehindNATs(t *testing.T) {
 	t.Log("a feed")
 	n.cli(first, "access", "publish", "prices")
 	n.cli(first, "state", "set", "tea", "3", "--topic", "prices", "--wait", "all")
+	link, err := invite.ParseLink(strings.TrimSpace(n.cli(first, "link", "prices")))
+	require.NoError(t, err)
+	require.Len(t, link.Peers, len(members))
+	link.Peers = slices.DeleteFunc(link.Peers, func(p peer.AddrInfo) bool { return p.ID.String() != n.plan.Nodes[relays].ID })
+	reader := n.start(t, readerHost, nil, "--link", link.String()) // it must learn of the other members from the first
+	readsPrice := func(want string) {
+		n.poll(n.within(2*soon), "the reader to have the price "+want, func() (any, bool) {
+			out, _ := n.run(reader, "", "state", "get", "tea", "--topic", "prices")
+			return out, strings.TrimSpace(out) == want
+		})
+	}
+	readsPrice("3")
+	n.kill(first)
+	killed := time.Now()
+	n.cli(symmetric, "state", "set", "tea", "4", "--topic", "prices")
+	readsPrice("4")
+	t.Logf("the reader had the next write %v after its member was killed", time.Since(killed))
 }
 
 func TestBrowserFollowsANodeThroughARelay(t *testing.T) {
