@@ -34,7 +34,7 @@ func (c *Config) connLimits() (low, high int) {
 }
 
 // makeHost creates the libp2p host. It must listen on every configured address unless listen_strict is false.
-func (n *Node) makeHost(key crypto.PrivKey, extra ...libp2p.Option) error {
+func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 	if err := n.resolveNetwork(key); err != nil {
 		return err
 	}
@@ -83,7 +83,6 @@ func (n *Node) makeHost(key crypto.PrivKey, extra ...libp2p.Option) error {
 		libp2p.Peerstore(known),
 		libp2p.ListenAddrs(listen...),
 		secured,
-		libp2p.ChainOptions(extra...),
 		browsers,
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
@@ -92,6 +91,9 @@ func (n *Node) makeHost(key crypto.PrivKey, extra ...libp2p.Option) error {
 		// Disable black hole detection: after a long outage it would block the dials needed to reconnect.
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
+	}
+	if simulated != nil {
+		options = append(options, *simulated)
 	}
 	if n.cfg.Profile == ProfileLocal {
 		n.gater = p2phost.LoopbackOnly{}

@@ -195,7 +195,7 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	if err != nil {
 		return Netcheck{}, fmt.Errorf("identity: %w", err)
 	}
-	if err := n.makeHost(key); err != nil {
+	if err := n.makeHost(key, nil); err != nil {
 		return Netcheck{}, public(err)
 	}
 	if err := n.makeBootstrap(); err != nil {

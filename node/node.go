@@ -71,8 +71,8 @@ type Options struct {
 	API     string       // the address of the API, written to the lock file
 	Work    *WorkOptions // Go code that jobs can run; nil for none
 
-	keySource   io.Reader       // of a new identity; tests set it, and nil means crypto/rand
-	hostOptions []libp2p.Option // tests set it to simulate the network
+	keySource io.Reader      // of a new identity; tests set it, and nil means crypto/rand
+	transport *libp2p.Option // tests set it to simulate the network; a pointer keeps Options comparable
 }
 
 // Node is a p2pnode node. Create it with Start, or with New and then Run. Its other methods are safe for concurrent use from
@@ -167,7 +167,7 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 	if err != nil {
 		return n, err
 	}
-	if err = n.makeHost(key, opts.hostOptions...); err != nil {
+	if err = n.makeHost(key, opts.transport); err != nil {
 		return n, err
 	}
 	return n, n.makeComponents()

@@ -127,7 +127,7 @@ func (s *simFeed) invite(o InviteOptions) invite.Token {
 
 func (s *simFeed) startMembers(members ...*simMember) {
 	for _, m := range members {
-		m.running = startWith(s.t, m.cfg, Options{hostOptions: []libp2p.Option{s.transport()}})
+		m.running = startWith(s.t, m.cfg, Options{transport: new(s.transport())})
 	}
 }
 
@@ -269,7 +269,7 @@ func (sub *simSubscriber) start() {
 		} else {
 			cfg.Network.Link = link.String()
 		}
-		n := startWith(t, cfg, Options{hostOptions: []libp2p.Option{sub.transport()}})
+		n := startWith(t, cfg, Options{transport: new(sub.transport())})
 		sub.host, closeHost = n.bare, n.stop
 		topic := &n.topic(t).Reader
 		tasks.Go(func() { sub.record(ctx, topic) })
