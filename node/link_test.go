@@ -2,14 +2,21 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
@@ -74,6 +81,40 @@ func TestLinkToAFeedGetsRumorsOnThePubsubOfAnApplication(t *testing.T) {
 	require.NoError(t, err)
 	_, err = member.Link(deadline(t), "")
 	requireCode(t, err, CodeNotAllowed, ExitRefused)
+}
+
+func TestLinkReachesAMemberThroughALimitedRelay(t *testing.T) {
+	relayHost, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+	require.NoError(t, err)
+	defer relayHost.Close()
+	service, err := relay.New(relayHost)
+	require.NoError(t, err)
+	defer service.Close()
+	h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.EnableRelay())
+	require.NoError(t, err)
+	defer h.Close()
+	_, err = client.Reserve(deadline(t), h, *host.InfoFromHost(relayHost))
+	require.NoError(t, err)
+	cfg := replica.DefaultConfig("test")
+	cfg.PullOnly, cfg.FirstSync = true, 0
+	member, err := replica.New(h, nil, cfg)
+	require.NoError(t, err)
+	defer member.Close()
+	go member.Run(t.Context())
+	written, err := member.Topic("main")
+	require.NoError(t, err)
+	_, err = written.Set(deadline(t), "color", []byte("teal"), replica.WriteOptions{})
+	require.NoError(t, err)
+
+	relayed, err := peer.AddrInfoFromString(fmt.Sprintf("%s/p2p/%s/p2p-circuit/p2p/%s", relayHost.Addrs()[0], relayHost.ID(), h.ID()))
+	require.NoError(t, err)
+	link := invite.Link{Network: "test", Topic: "main", Peers: []peer.AddrInfo{*relayed}}
+	topic, err := subscriber.Open(deadline(t), link.String(), subscriber.Config{})
+	require.NoError(t, err)
+	defer topic.Close()
+	value, err := topic.Get(deadline(t), "color", "")
+	require.NoError(t, err)
+	require.Equal(t, "teal", string(value.Value))
 }
 
 // A message that exceeded the limit would be lost with its stream.

@@ -3,14 +3,22 @@
 package subscriber
 
 import (
+	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 )
+
+// How long a new host waits for its public address, and how often it checks. libp2p itself checks after 250 and 750 ms.
+const publicAddrWait, publicAddrPoll = time.Second, 20 * time.Millisecond
 
 // newHost returns a host that can reach members behind NATs. Hole punching needs the ports of listeners.
 func newHost(members []peer.AddrInfo) (host.Host, error) {
@@ -19,11 +27,71 @@ func newHost(members []peer.AddrInfo) (host.Host, error) {
 		listen = libp2p.ListenAddrStrings(
 			"/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip6/::/tcp/0", "/ip6/::/udp/0/quic-v1")
 	}
-	return libp2p.New(listen, libp2p.EnableRelay(), libp2p.EnableHolePunching(),
+	offer := new(punchOffer)
+	h, err := libp2p.New(listen, libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithAddrFilter(offer)),
 		// After a long outage, black hole detection would block the dials that end it.
 		libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil))
+	if err == nil {
+		offer.listening.Store(new(h.Network().ListenAddresses()))
+	}
+	return h, err
+}
+
+// punchOffer is a holepunch.AddrFilter. A relay observes only the transport of its one connection, and a member may offer
+// only the other. So every listener is offered at each observed IP address, since most NATs keep the port.
+type punchOffer struct {
+	listening atomic.Pointer[[]multiaddr.Multiaddr]
+}
+
+func (o *punchOffer) FilterLocal(_ peer.ID, observed []multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	listening, all := o.listening.Load(), slices.Clone(observed)
+	if listening == nil {
+		return all
+	}
+	for _, public := range observed {
+		for _, listener := range *listening {
+			if listener[0].Code() == public[0].Code() {
+				all = append(all, slices.Concat(public[:1], listener[1:]))
+			}
+		}
+	}
+	return multiaddr.Unique(all)
+}
+
+func (*punchOffer) FilterRemote(_ peer.ID, addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	return addrs
 }
 
 func isOnAnotherMachine(member peer.AddrInfo) bool {
 	return slices.ContainsFunc(member.Addrs, func(a multiaddr.Multiaddr) bool { return !manet.IsIPLoopback(a) })
+}
+
+// prepareHolePunching connects to the relays of members, and waits until h has learnt its public address from them. A member
+// punches a hole as soon as a relayed connection opens, and much later if h was not ready.
+func prepareHolePunching(ctx context.Context, h host.Host, members []peer.AddrInfo) {
+	relays := relaysOf(members)
+	ctx, cancel := context.WithTimeout(ctx, publicAddrWait)
+	var dials sync.WaitGroup
+	defer dials.Wait()
+	defer cancel()
+	for _, relay := range relays {
+		dials.Go(func() { _ = h.Connect(ctx, relay) }) // the follower dials it again, and reports a failure
+	}
+	for len(relays) > 0 && ctx.Err() == nil && !slices.Contains(h.Mux().Protocols(), holepunch.Protocol) {
+		time.Sleep(publicAddrPoll)
+	}
+}
+
+func relaysOf(members []peer.AddrInfo) []peer.AddrInfo {
+	var addrs []multiaddr.Multiaddr
+	for _, member := range members {
+		for _, addr := range member.Addrs {
+			relay, circuit := multiaddr.SplitFunc(addr, func(c multiaddr.Component) bool { return c.Code() == multiaddr.P_CIRCUIT })
+			if _, id := peer.SplitAddr(relay); len(circuit) > 0 && id != "" {
+				addrs = append(addrs, relay)
+			}
+		}
+	}
+	relays, _ := peer.AddrInfosFromP2pAddrs(addrs...) // each has an ID
+	return relays
 }

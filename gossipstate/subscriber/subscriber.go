@@ -87,6 +87,7 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 			return err
 		}
 		s.closers = append(s.closers, cfg.Host.Close)
+		prepareHolePunching(ctx, cfg.Host, link.Peers)
 	}
 	if cfg.PubSub == nil {
 		if cfg.PubSub, err = s.startPubsub(follow.Gate.Guard(cfg.Host)); err != nil {
