@@ -171,6 +171,20 @@ func TestFeedReaderRefusesWritesRestartsAndBecomesAMember(t *testing.T) {
 	})
 }
 
+func TestMemberWithoutPubsubHostServesAReaderThatRestarts(t *testing.T) {
+	onFeed(t, 1, func(t *testing.T, f *feedNet) {
+		member := f.members[0]
+		reader := f.reader(member, asFollower())
+		requireRumor(t, member, reader)
+
+		reader.crash()
+		reader = f.reader(member, asFollower(), withKey(reader.key))
+		restarted := time.Now()
+		requireRumor(t, member, reader)
+		require.Less(t, time.Since(restarted), 5*time.Second, "rumors went to the dead connection")
+	}, func(s *nodeSetup) { s.noPubsubHost = true })
+}
+
 func TestFeedReaderObeysTheListsOfAllAuthorities(t *testing.T) {
 	onFeed(t, 3, func(t *testing.T, f *feedNet) {
 		second, rogue, revoked := f.members[0], f.members[1], f.members[2]

@@ -43,6 +43,7 @@ type Gate struct {
 	protocols sync.Map    // the protocol.ID of each guarded stream so far
 	pubsubIDs sync.Map    // the protocol.IDs of the pubsubs that were created on a guarded host
 	hasPubsub atomic.Bool // there is such a pubsub
+	fansOut   atomic.Bool // it was created on PubsubHost, and so reaches all connections of a peer
 	ownsHost  atomic.Bool // see Config.OwnsHost
 	stopped   atomic.Bool // the replica has ended, so no further peer will be admitted
 

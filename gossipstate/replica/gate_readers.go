@@ -86,6 +86,9 @@ func (g *Gate) awaitReader(ctx context.Context, c network.Conn) {
 
 // addReader makes the peer on c a reader, if there is room.
 func (r *Replica) addReader(c network.Conn, syncs bool) bool {
+	if r.cfg.OwnsHost && !r.gate.fansOut.Load() {
+		r.closeOtherConns(c)
+	}
 	ok, isNew := r.readers.Add(c, syncs)
 	if !ok {
 		r.counters.one(CountReaders, "full")
@@ -97,6 +100,15 @@ func (r *Replica) addReader(c network.Conn, syncs bool) bool {
 	r.gate.topics.RefreshPeer(c.RemotePeer())
 	r.gate.updateExchange(c, func(v *exchangeState) { v.referred = false })
 	return true
+}
+
+// closeOtherConns closes the earlier connections of the reader on c. Without PubsubHost, pubsub writes to only one of them,
+// which is dead if the reader has restarted.
+func (r *Replica) closeOtherConns(c network.Conn) {
+	isOther := func(slot *readers.Slot) bool { return slot.Conn != c && slot.Conn.RemotePeer() == c.RemotePeer() }
+	for _, other := range r.readers.Remove(isOther) {
+		_ = other.Close()
+	}
 }
 
 // addFurtherConn gives c a slot if its peer is a reader on another connection, so that c is not closed as that of a

@@ -74,6 +74,8 @@ type nodeSetup struct {
 	host     []libp2p.Option
 	on       *node
 	follows  bool
+
+	noPubsubHost bool
 }
 
 func withKey(key crypto.PrivKey) nodeOption { return func(s *nodeSetup) { s.key = key } }
@@ -190,7 +192,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 		n.host = setup.cfg.Gate.Guard(n.host)
 		var err error
 		forPubsub := n.host
-		if setup.cfg.OwnsHost && setup.cfg.Gate != nil {
+		if setup.cfg.OwnsHost && setup.cfg.Gate != nil && !setup.noPubsubHost {
 			forPubsub = PubsubHost(n.host)
 		}
 		n.pubsub, err = pubsub.NewGossipSub(ctx, forPubsub, setup.options...)

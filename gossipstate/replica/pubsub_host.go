@@ -20,6 +20,9 @@ import (
 //
 // In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub.
 func PubsubHost(h host.Host) host.Host {
+	if guarded, ok := h.(*guardedHost); ok {
+		guarded.gate.fansOut.Store(true)
+	}
 	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
 		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)
 	})
