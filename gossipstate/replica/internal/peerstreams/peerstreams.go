@@ -30,7 +30,18 @@ type Host struct {
 
 // New returns a Host that uses h, and open for all streams to a peer after the first.
 func New(h host.Host, open Opener) *Host {
-	return &Host{Host: h, open: open, peers: map[peer.ID]*remote{}}
+	wrapped := &Host{Host: h, open: open, peers: map[peer.ID]*remote{}}
+	h.Network().Notify(&network.NotifyBundle{DisconnectedF: wrapped.disconnected})
+	return wrapped
+}
+
+// disconnected stops the writer of c. One that is waiting to replace its stream would not notice that c has closed.
+func (h *Host) disconnected(_ network.Network, c network.Conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r := h.peers[c.RemotePeer()]; r != nil {
+		r.update()
+	}
 }
 
 // remote holds the two streams that pubsub has for one peer. Its methods require Host.mu.
