@@ -99,7 +99,7 @@ func TestJoinToACloudMachineExplainsItself(t *testing.T) {
 
 	n.launch(t, 1, node.ProfileLAN, "--invite", token)
 	n.prints("n2", "tried "+inside, "status")
-	n.prints("n2", node.CodeNotAdmitted, "state", "set", "k", "v", "--json")
+	n.prints("n2", `"code":"syncing"`, "state", "set", "k", "v", "--json") // no member has refused it
 	c, _ := n.check(t, "n2")
 	require.Contains(t, c.Verdict, "reached no member")
 
