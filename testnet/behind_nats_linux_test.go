@@ -40,7 +40,8 @@ func TestLargeQueryReachesMembersAtTheirOwnRelays(t *testing.T) {
 	}
 }
 
-func TestNodeThatChangesNetworksClosesItsOldConnections(t *testing.T) {
+// A node that waited for its old connection to time out would be declared dead.
+func TestNodeThatChangesNetworksStaysAlive(t *testing.T) {
 	t.Parallel()
 	for name, transport := range map[string]string{"tcp": "/tcp/4001", "quic": "/udp/4001/quic-v1"} {
 		t.Run(name, func(t *testing.T) {
@@ -49,7 +50,7 @@ func TestNodeThatChangesNetworksClosesItsOldConnections(t *testing.T) {
 			relay, n := strings.Replace(startKubo(t, hosts).addr, "/tcp/4001", transport, 1), newFaultNet(t, hosts)
 			first := n.placed(t, n.start(t, 1, nil, "--private", "--static-relay", relay))
 			token := strings.TrimSpace(n.cli(first, "access", "invite"))
-			laptop := n.placed(t, n.start(t, 2, nil, "--invite", token, "--log-level", "debug"))
+			laptop := n.placed(t, n.start(t, 2, nil, "--invite", token))
 			n.becomes(n.within(soon), first, laptop, "alive")
 
 			moved := time.Now()
@@ -57,10 +58,6 @@ func TestNodeThatChangesNetworksClosesItsOldConnections(t *testing.T) {
 			n.set(first, "color", "teal")
 			n.sees(n.within(soon), laptop, "color", "teal")
 			t.Logf("the write arrived %v after the move", time.Since(moved))
-			n.poll(n.within(soon), "the old connection to be closed", func() (any, bool) {
-				log, err := os.ReadFile(n.l.log(laptop))
-				return err, bytes.Contains(log, []byte("its local address has gone"))
-			})
 			n.placed(t, laptop)
 			n.set(laptop, "shape", "round")
 			n.sees(n.within(soon), first, "shape", "round")

@@ -125,7 +125,13 @@ func (l *Lab) SetAddr(i int, addr netip.Addr) error {
 }
 
 // Roam moves host i, which is behind a NAT, to another network: it loses its own address, and its NAT gets the public address addr.
+// Its old connections get no reset.
 func (l *Lab) Roam(i int, addr netip.Addr) error {
+	// A packet that passed the NAT between the two changes would come from the new address, and the peer would answer with a reset.
+	err := l.change(func() error { return l.hosts[i].run("", "ip", "addr", "flush", "dev", "eth0", "scope", "global") })
+	if err != nil {
+		return err
+	}
 	if err := l.SetAddr(i, addr); err != nil {
 		return err
 	}

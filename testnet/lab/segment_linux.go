@@ -81,15 +81,13 @@ func (s *segment) addHosts(n int, addrOf func(int) netip.Prefix) ([]*host, error
 
 // move gives h another address, and has the others forget who had which.
 func (s *segment) move(h *host, addr netip.Prefix) error {
-	err := h.run(fmt.Sprintf("addr flush dev eth0 scope global\naddr add %s dev eth0\n", addr), "ip", "-batch", "-")
-	if err != nil {
-		return err
-	}
 	h.addr = addr
+	script := fmt.Sprintf("addr flush dev eth0 scope global\naddr add %s dev eth0\n", addr)
 	if h.inside == nil {
-		if err := h.run(h.routing(), "ip", "-batch", "-"); err != nil {
-			return err
-		}
+		script += h.routing()
+	}
+	if err := h.run(script, "ip", "-batch", "-"); err != nil {
+		return err
 	}
 	for _, other := range s.hosts {
 		if err := other.run("", "ip", "neigh", "flush", "dev", "eth0"); err != nil {
