@@ -56,6 +56,7 @@ func (s *State) collect(p *Pending, forgetBefore uint64, rank int) {
 		for _, e := range oldest {
 			if !c.needed(e) {
 				p.remove(e)
+				p.droppedClock = max(p.droppedClock, s.merged.droppedClockWithout(s.cfg.Domain.Topic, e))
 				continue
 			}
 			p.put(s.carried(p, *e), s.hasher)
@@ -187,14 +188,8 @@ func (c *collector) needed(e *Entry) bool {
 		return true
 	}
 	return slices.ContainsFunc(s.Writers(e.Key), func(r Record) bool {
-		return isOtherValue(r) && (Record{c.self, e}).beats(r) && !c.outlived(e, r)
+		return isOtherValue(r) && (Record{c.self, e}).beats(r)
 	})
-}
-
-// outlived reports whether the Guard lets tombstone e go although it beats value.
-func (c *collector) outlived(e *Entry, value Record) bool {
-	limiter, ok := c.state.merged.guard.(tombstoneLimiter)
-	return ok && limiter.Outlived(Record{c.self, e}, value)
 }
 
 // Tombstones returns owner's tombstones, in no particular order. It takes time in proportion to their number.

@@ -27,8 +27,6 @@ type Guard interface {
 type tombstoneLimiter interface {
 	// TombstoneLimit returns how many that hide nothing it keeps, given the oldest and the number that applies without a Guard.
 	TombstoneLimit(oldest *Entry, usual int) int
-	// Outlived reports whether a tombstone need not stay for the sake of a value that it beats.
-	Outlived(tombstone, value Record) bool
 }
 
 // clockKeeper is a Guard that knows of entries which have left the State.
@@ -49,9 +47,12 @@ func (s *State) SetGuard(g Guard) { s.merged.guard = g }
 // Pin makes Get, List and Scan return r for a shared key, whatever the owners' copies hold. The zero Record removes the
 // pin. Pins are not replicated, and Latest and Writers ignore them. Pin returns the events that readers see.
 func (s *State) Pin(key string, r Record) []Event {
-	before := s.Visible(s.Get(key))
+	before := s.Get(key)
 	s.merged.setPin(key, r)
-	return appendChange(nil, key, before, s.Visible(s.Get(key)))
+	if before.Entry != nil && r.Entry == nil {
+		s.merged.droppedClock = s.merged.droppedClockWithout(s.cfg.Domain.Topic, before.Entry)
+	}
+	return appendChange(nil, key, s.Visible(before), s.Visible(s.Get(key)))
 }
 
 func (m *merged) setPin(key string, r Record) {

@@ -93,6 +93,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if !shared && m.allowed.hidesOwned(topic, *owner) {
 		return events
 	}
+	if next == nil {
+		defer func() { m.droppedClock = m.droppedClockWithout(topic, &before.entry) }() // once it is known what takes its place
+	}
 	var other *leaf
 	if shared {
 		other = m.swap(before, next)

@@ -59,6 +59,8 @@ type Pending struct {
 	changed []Entry
 	removed []string
 
+	droppedClock Clock
+
 	superseded bool        // changed has entries that the same change has replaced or removed since
 	quota      wire.Limits // Self.Quota
 	limit      wire.Limits // what this change may not exceed; more than quota only if the state exceeds that already
@@ -86,7 +88,7 @@ const ForgetAll uint64 = math.MaxUint64
 // Existing keys are overwritten, and the last mutation of a key wins.
 //
 // Tombstones older than forgetBefore (Unix ms) are dropped. Newer ones are dropped too if there are too many or the quota would be
-// exceeded. A tombstone that hides another owner's live entry is kept, unless the Guard of a trusted network lets it go.
+// exceeded. A tombstone that hides another owner's live entry is kept.
 //
 // Possible errors are *KeyError, *ValueTooLargeError, *QuotaError, ErrClockExhausted, ErrVersionExhausted and ErrNotFound, which is
 // returned for a Delete of a key that no owner has live, or a Withdraw of a key that self does not have.
@@ -113,7 +115,7 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 
 // begin starts a change of self's namespace, at the first version above both its own and above.
 func (s *State) begin(self Self, above Version) (*Pending, error) {
-	p := &Pending{held: s.owners[self.ID]}
+	p := &Pending{held: s.owners[self.ID], droppedClock: s.DroppedClock()}
 	p.quota = s.cfg.Domain.Limits()
 	if self.Quota != (wire.Limits{}) {
 		p.quota = wire.Limits{Entries: min(p.quota.Entries, self.Quota.Entries), Bytes: min(p.quota.Bytes, self.Quota.Bytes)}
@@ -201,6 +203,9 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 	}
 	if winner.Entry != nil {
 		highest = max(highest, winner.Entry.Clock)
+	}
+	if !s.Visible(winner).Live() && !m.Delete && keepsCounting(s.cfg.Domain.Topic, m.Key) {
+		highest = max(highest, s.DroppedClock())
 	}
 	e := Entry{
 		Key: m.Key, Value: m.Value, Version: version, ContentType: m.ContentType,
@@ -300,5 +305,6 @@ func (s *State) Install(p *Pending) Result {
 		swaps[i] = swap{p.held.leaf(key), p.next.tree.leaf(key)}
 	}
 	s.replace(p.held, p.next, swaps, &r)
+	s.RaiseDroppedClock(p.droppedClock)
 	return r
 }

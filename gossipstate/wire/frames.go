@@ -63,6 +63,8 @@ type SyncSummary struct {
 	Fingerprint uint64 // keyed by both salts; 0 in the opening hello
 	Contact     uint32 // whether the sender is current on the topic, see PROTOCOL.md; 0 in the opening hello
 	Marks       uint64 // a checksum of the marks in the sender's report; 0 if it has none, and in the opening hello
+
+	DroppedClock Clock // the keys that the sender creates start above it
 }
 
 // SyncAsk requests the next Cells cells of the receiver's item set for one topic. If Cells is 0, it requests all item hashes.
@@ -179,6 +181,7 @@ func helloToPB(h *SyncHello) *pb.SyncHello {
 	for _, t := range h.Topics {
 		m.Topics = append(m.Topics, &pb.SyncSummary{
 			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
+			DroppedClock: uint64(t.DroppedClock),
 		})
 	}
 	if g := h.Forgotten; g != nil {
@@ -319,7 +322,10 @@ func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
 		if t.Owners > MaxOwners {
 			return nil, fmt.Errorf("%w: %d owners, the limit is %d", ErrTooLarge, t.Owners, MaxOwners)
 		}
-		h.Topics[i] = SyncSummary{Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks}
+		h.Topics[i] = SyncSummary{
+			Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
+			DroppedClock: Clock(t.DroppedClock),
+		}
 	}
 	if g := m.Forgotten; g != nil {
 		h.Forgotten = &Forgotten{Generation: Generation(g.Generation), Version: Version(g.Version)}

@@ -31,6 +31,7 @@ func (s *Sync) TopicDone(topic string) []*wire.SyncFrame {
 		s.Truncated, s.overlapped = true, true
 		return nil
 	}
+	s.takeDroppedClock(topic)
 	now := s.h.env.Now()
 	request := s.h.Life.Synced(topic, s.peer, s.theirSummary(topic).Marks, now)
 	if s.h.runLifetime(now); request == nil {

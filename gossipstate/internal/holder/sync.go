@@ -155,7 +155,7 @@ func (h *Holder) summaries(l *Link, topics []string) []wire.SyncSummary {
 		if !slices.Contains(h.names, name) {
 			continue
 		}
-		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
+		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len()), DroppedClock: tt.State.DroppedClock()}
 		if l != nil {
 			sum.Marks = h.Life.MarksSum(name)
 			sum.Fingerprint = h.Sketch(l, tt).Fingerprint()
@@ -207,11 +207,20 @@ func (s *Sync) theirSummary(topic string) wire.SyncSummary {
 	return s.theirs[slices.IndexFunc(s.theirs, func(sum wire.SyncSummary) bool { return sum.Topic == topic })]
 }
 
+// takeDroppedClock follows the sync of a topic. Any earlier, this node could create a key that the peer already has, with a
+// version above the peer's.
+func (s *Sync) takeDroppedClock(topic string) {
+	s.h.Life.TakeDroppedClock(topic, s.peer, s.theirSummary(topic).DroppedClock)
+}
+
 // Served records the regular end of an inbound session.
 func (s *Sync) Served() {
 	if _, _, both := s.Owners(wire.Members); both && !s.Truncated { // otherwise a pull, a digest query or a partial sync
 		now := s.h.env.Now()
 		s.h.links[s.peer].noteSynced(s.ours, now)
+		for _, sum := range s.ours {
+			s.takeDroppedClock(sum.Topic)
+		}
 		s.h.syncedFully(now)
 	}
 }

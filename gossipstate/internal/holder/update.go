@@ -232,6 +232,7 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 		h.Life.Recovering(tt.Name, pending, now)
 		h.Disk.Recovering(tt.Name)
 	}
+	h.Life.Storing(tt.Name, pending)
 	onlyProvesLife := tt.Name == wire.Members && len(pending.Changed())+len(pending.Removed()) == 0
 	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && !onlyProvesLife {
 		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)

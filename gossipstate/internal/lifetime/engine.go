@@ -112,9 +112,9 @@ type topic struct {
 	reviews  reviews
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
-	oldDisk  oldDisk
 
-	droppedTime   droppedTime
+	droppedClock  storedMaximum
+	droppedTime   storedMaximum // see NoteDroppedTime
 	nextForget    time.Time
 	newestDropped time.Time // when the newest tombstone was written that its owner has dropped
 }
@@ -196,13 +196,7 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 		held, _ := t.state.Item(owner)
 		t.openGap(owner, held.Version)
 	}
-	if owner != e.cfg.Self {
-		return
-	}
-	for _, entry := range change.Changed {
-		t.noteRecovered(entry)
-	}
-	if !a.Recovered {
+	if owner == e.cfg.Self && !a.Recovered {
 		t.protectFetched(change)
 	}
 }
@@ -238,7 +232,7 @@ func (t *topic) forgetRecent() {
 		return
 	}
 	stored := t.node.Stored()
-	prune(&t.own.dropped, func(_ string, d droppedClock) bool { return d.at.Before(stored) })
+	prune(&t.own.dropped, func(_ string, d yieldedClock) bool { return d.at.Before(stored) })
 }
 
 // Busy reports whether the Engine has work that should not wait for a second.

@@ -124,8 +124,8 @@ func isRestored(a, b *wire.Entry) bool {
 	return !a.Tombstone && !b.Tombstone && a.Clock == b.Clock && a.Written == b.Written && bytes.Equal(a.Value, b.Value)
 }
 
-// createdAgain reports whether winner is a newer value than shown although its clock is lower. Clocks count
-// from 1 again once the tombstones of a key are gone.
+// createdAgain reports whether winner is a newer value than shown although its clock is lower. Before release 0.6,
+// clocks count from 1 again once the tombstones of a key are gone.
 func createdAgain(winner, shown gossipstate.Record) bool {
 	return winner.Live() && winner.Owner == shown.Owner && winner.Entry.Version > shown.Entry.Version && !isNewer(shown, winner)
 }
@@ -208,7 +208,7 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 			continue
 		}
 		d, _, _ := t.state.Digest(p.Owner)
-		lostWithDisk := d.Lineage != "" && d.Floor < p.Entry.Version && !t.accountsFor(p.Owner, p.Record)
+		lostWithDisk := t.lostWithDisk(p.Record, former, &d)
 		if p.Owner == former.Owner {
 			d = *former
 		}
@@ -220,6 +220,19 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 	}
 	t.pins.fresh = nil
 	return values
+}
+
+// lostWithDisk reports whether r is missing from its owner's current copy although the owner has never given it up.
+func (t *topic) lostWithDisk(r gossipstate.Record, former, current *wire.Digest) bool {
+	switch {
+	case current.Lineage == "":
+		return false
+	case r.Owner == former.Owner && gossipstate.Includes(current, former.Generation, former.Version):
+		return false // the owner has built on the copy that had r
+	case current.Floor >= r.Entry.Version:
+		return false
+	}
+	return !t.accountsFor(r.Owner, r)
 }
 
 func (t *topic) newPin(r gossipstate.Record, kind pinKind, d *wire.Digest) pin {
@@ -316,10 +329,10 @@ func (t *topic) pinsWhere(ok func(pin) bool) []pin {
 
 // checkPins ends the pins that have a successor, and the pinned values that are no longer valid.
 func (t *topic) checkPins() {
-	awaitsBatch := len(t.pins.ended)+len(t.reviews.closed) > 0 || t.oldDisk.mixed
+	awaitsBatch := len(t.pins.ended)+len(t.reviews.closed) > 0
 	if awaitsBatch && t.pins.endedAt.Before(t.node.Stored()) {
 		t.mustSave = t.mustSave || len(t.pins.ended) > 0 // the next commit may drop the tombstones that hide them
-		t.pins.ended, t.reviews.closed, t.oldDisk.mixed = nil, nil, false
+		t.pins.ended, t.reviews.closed = nil, nil
 		t.pins.changed = true
 	}
 	if len(t.pins.byKey) == 0 {

@@ -49,25 +49,16 @@ func (id writeID) compare(other writeID) int {
 }
 
 // isNewer reports whether a was written after b. If b beats it all the same, then either the two were concurrent, or a has
-// created the key again after b was deleted and dropped. No node can tell which, so none counts a as replaced.
+// followed the drop of b without counting on from it: its author ran an older release, had yet to learn the dropped clock, or has
+// overwritten a late write. No node can tell which, so none counts a as replaced.
 func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(b).Time() }
 
-// droppedTime is the latest origin.Write.Time of an entry that has left the state. It is stored, because a key that this
-// node creates must count as newer than all of those, even if the clock is behind after a restart.
-type droppedTime struct {
-	latest  uint64
-	changed bool // since the last Save
-}
-
-// NoteDroppedTime is called by the state.
-func (t *topic) NoteDroppedTime(time uint64) {
-	if time > t.droppedTime.latest {
-		t.droppedTime = droppedTime{latest: time, changed: !t.cfg.Follower}
-	}
-}
+// NoteDroppedTime takes the origin.Write.Time of an entry that has left the state. The latest is stored, because a key that this
+// node creates must count as newer than all of those, even if the wall clock is behind after a restart.
+func (t *topic) NoteDroppedTime(time uint64) { t.droppedTime.raise(time) }
 
 // DroppedTime returns the largest argument of NoteDroppedTime, or 0.
-func (t *topic) DroppedTime() uint64 { return t.droppedTime.latest }
+func (t *topic) DroppedTime() uint64 { return t.droppedTime.value }
 
 // receipts holds what a node has received, apart from what its copies show.
 type receipts struct {

@@ -25,6 +25,7 @@ const (
 	pinsRecord       = "pins/"
 	receiptsRecord   = "received/"
 	droppedRecord    = "dropped/"
+	clockRecord      = "clock/"
 )
 
 // storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
@@ -33,7 +34,7 @@ type storedPins struct {
 	Groups []storedGroup `json:"groups,omitzero"`
 	Gaps   []byte        `json:"gaps"` // rows, as in a report
 
-	OldDisk []byte `json:"old_disk,omitzero"` // rows like Gaps; see oldDisk
+	OldDisk []byte `json:"old_disk,omitzero"` // only release 0.5 uses it
 
 	// Only release 0.4 writes these. The handovers that it had yet to publish become marks.
 	Handovers   []storedHandover `json:"handovers,omitzero"`
@@ -87,12 +88,14 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 		t.decodeReceipts(received)
 	}
 	dropped, errDropped := read(droppedRecord + name)
-	t.droppedTime.latest, _ = binary.Uvarint(dropped)
-	err := errors.Join(errUnverified, errPinned, errReceived, errDropped, t.copies.Decode(unverified), t.decodePins(pinned))
+	t.droppedTime.value, _ = binary.Uvarint(dropped)
+	clock, errClock := read(clockRecord + name)
+	t.droppedClock.value, _ = binary.Uvarint(clock)
+	t.state.RaiseDroppedClock(wire.Clock(t.droppedClock.value))
+	err := errors.Join(errUnverified, errPinned, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.decodePins(pinned))
 	if e.cfg.Trusted {
 		t.noteLastWrites()
 		t.resumeDisputes()
-		t.examineDisk()
 	}
 	t.loadOwn()
 	return err
@@ -131,14 +134,16 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 	}
 	var err error
 	for _, t := range e.sorted {
+		t.droppedClock.raise(uint64(t.state.DroppedClock()))
 		err = errors.Join(err,
+			save(clockRecord+t.name, &t.droppedClock.changed, func() ([]byte, error) { return t.droppedClock.encode(), nil }),
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
 			save(pinsRecord+t.name, &t.pins.changed, t.encodePins))
 		if t.receipts.changed {
 			writeAfter(receiptsRecord+t.name, t.encodeReceipts())
 			t.receipts.changed = false
 		}
-		if t.droppedTime.changed {
+		if t.droppedTime.changed && !e.cfg.Follower {
 			writeAfter(droppedRecord+t.name, t.droppedTime.encode())
 			t.droppedTime.changed = false
 		}
@@ -155,7 +160,6 @@ func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) 
 	e.now = now
 	t := e.topics[name]
 	e.Arriving(name, &wire.Update{Digest: p.Digest(), Entries: p.Changed()}, Arrival{Recovered: true}, now)
-	t.noteMixedDisk()
 	for _, entry := range p.Changed() {
 		if entry.Tombstone {
 			t.protect(entry.Key)
@@ -165,7 +169,6 @@ func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) 
 
 // protectFetched follows a change in which this node has taken its own copy from a peer. Its next commit stores that.
 func (t *topic) protectFetched(change *gossipstate.Result) {
-	t.noteMixedDisk()
 	for _, entry := range change.Changed {
 		if entry.Tombstone {
 			t.protect(entry.Key)
@@ -214,14 +217,26 @@ func (t *topic) protect(key string) {
 func (e *Engine) Erase(name string) {
 	t := e.topics[name]
 	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
-	t.droppedTime.changed = true
+	t.droppedTime.changed, t.droppedClock.changed = true, true
 }
 
-func (d droppedTime) encode() []byte {
-	if d.latest == 0 {
+// storedMaximum is a number that only rises, and has a record of its own.
+type storedMaximum struct {
+	value   uint64
+	changed bool // since the last Save
+}
+
+func (m *storedMaximum) raise(value uint64) {
+	if value > m.value {
+		m.value, m.changed = value, true
+	}
+}
+
+func (m *storedMaximum) encode() []byte {
+	if m.value == 0 {
 		return nil
 	}
-	return binary.AppendUvarint(nil, d.latest)
+	return binary.AppendUvarint(nil, m.value)
 }
 
 // encodePins returns the topic's storedPins as JSON. It encodes one small group at a time into a buffer of about the final
@@ -230,13 +245,10 @@ func (t *topic) encodePins() ([]byte, error) {
 	gaps := map[wire.ID]wire.Version{}
 	maps.Copy(gaps, t.reviews.closed)
 	maps.Copy(gaps, t.reviews.gaps)
-	if len(t.pins.byKey)+len(t.pins.ended)+len(gaps) == 0 && !t.oldDisk.mixed {
+	if len(t.pins.byKey)+len(t.pins.ended)+len(gaps) == 0 {
 		return nil, nil
 	}
 	stored := storedPins{Gaps: appendRows(nil, positionsOf(gaps))}
-	if t.oldDisk.mixed {
-		stored.OldDisk = appendRows(nil, positionsOf(t.oldDisk.versions))
-	}
 	fields, err := json.Marshal(stored)
 	if err != nil {
 		return nil, err
@@ -314,12 +326,6 @@ func (t *topic) decodePins(b []byte) error {
 	for _, gap := range gaps {
 		t.openGap(gap.Owner, gap.Version)
 	}
-	var versions []position
-	_ = takeRows(&stored.OldDisk, &versions, 2*wire.MaxOwners) // there are none unless a recovery was interrupted
-	for _, v := range versions {
-		put(&t.oldDisk.versions, v.Owner, v.Version)
-	}
-	t.oldDisk.mixed = len(versions) > 0
 	for _, g := range stored.Groups {
 		var sources []storedSource
 		_ = takeRows(&g.Sources, &sources, uint32(len(g.Entries)))

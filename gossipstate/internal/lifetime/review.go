@@ -369,6 +369,9 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 		_, heldHere := t.state.Item(p.Owner)
 		pinnedThere = pinnedThere && orphan.compare(id) >= 0
 		switch {
+		case p.kind == replaced && t.hiddenForGood(p):
+			p.kind, p.since = orphaned, t.now
+			t.setPin(p, Synced)
 		case succeeds(t.state.Latest(key), p.Record):
 			// Its holder is about to sign it again: after a recovery, or because another holder's withdrawal hides it.
 		case p.kind != replaced && !heldHere && theirs.holds[p.Owner] && t.cfg.Follower:
@@ -396,6 +399,17 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 		}
 	}
 	t.override(NotPermitted, lost)
+}
+
+// hiddenForGood reports whether p is the latest write, one keeper has ended its copy of p, and the holder cannot sign p again.
+// That happens when a revoked author is admitted again.
+func (t *topic) hiddenForGood(p pin) bool {
+	key := p.Entry.Key
+	if !p.Live() || t.state.Latest(key) != p.Record || !t.isUnwell(p.Owner) {
+		return false
+	}
+	winner := slices.MaxFunc(t.state.Writers(key), mergeOrder)
+	return writeOf(winner).Ending() == origin.Lapsed
 }
 
 // hasEnded reports whether the peer, of which this node holds all that it shows, knows that p has been deleted.

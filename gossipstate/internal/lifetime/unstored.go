@@ -13,8 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// droppedClock is the clock of an entry that has left the merged view, and that the store may still have.
-type droppedClock struct {
+// yieldedClock is the clock of an entry that has left the merged view, and that the store may still have.
+type yieldedClock struct {
 	clock wire.Clock
 	at    time.Time
 }
@@ -25,7 +25,7 @@ func (t *topic) noteYielded(shown, winner gossipstate.Record) {
 	case t.cfg.Follower, shown.Owner == t.cfg.Self:
 	case winner.Entry != nil && winner.Entry.Clock >= e.Clock:
 	case len(t.own.dropped) < maxTombstones:
-		put(&t.own.dropped, e.Key, droppedClock{max(e.Clock, t.own.dropped[e.Key].clock), t.now})
+		put(&t.own.dropped, e.Key, yieldedClock{max(e.Clock, t.own.dropped[e.Key].clock), t.now})
 	}
 }
 

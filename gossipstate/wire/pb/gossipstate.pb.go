@@ -674,9 +674,10 @@ type SyncSummary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Owners        uint64                 `protobuf:"varint,2,opt,name=owners,proto3" json:"owners,omitempty"`
-	Fingerprint   uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only in the response
-	Contact       uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`          // only in the response
-	Marks         uint64                 `protobuf:"fixed64,5,opt,name=marks,proto3" json:"marks,omitempty"`             // changes with the marks that a report would have; 0 if there are none
+	Fingerprint   uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`                      // only in the response
+	Contact       uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`                               // only in the response
+	Marks         uint64                 `protobuf:"fixed64,5,opt,name=marks,proto3" json:"marks,omitempty"`                                  // changes with the marks that a report would have; 0 if there are none
+	DroppedClock  uint64                 `protobuf:"varint,6,opt,name=dropped_clock,json=droppedClock,proto3" json:"dropped_clock,omitempty"` // a created key starts above it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -742,6 +743,13 @@ func (x *SyncSummary) GetContact() uint32 {
 func (x *SyncSummary) GetMarks() uint64 {
 	if x != nil {
 		return x.Marks
+	}
+	return 0
+}
+
+func (x *SyncSummary) GetDroppedClock() uint64 {
+	if x != nil {
+		return x.DroppedClock
 	}
 	return 0
 }
@@ -1809,13 +1817,14 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x06R\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\x8d\x01\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xb2\x01\n" +
 	"\vSyncSummary\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x16\n" +
 	"\x06owners\x18\x02 \x01(\x04R\x06owners\x12 \n" +
 	"\vfingerprint\x18\x03 \x01(\x06R\vfingerprint\x12\x18\n" +
 	"\acontact\x18\x04 \x01(\rR\acontact\x12\x14\n" +
-	"\x05marks\x18\x05 \x01(\x06R\x05marks\"5\n" +
+	"\x05marks\x18\x05 \x01(\x06R\x05marks\x12#\n" +
+	"\rdropped_clock\x18\x06 \x01(\x04R\fdroppedClock\"5\n" +
 	"\aSyncAsk\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x14\n" +
 	"\x05cells\x18\x02 \x01(\rR\x05cells\"!\n" +

@@ -603,6 +603,11 @@ func (m *SyncSummary) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DroppedClock != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DroppedClock))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Marks != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Marks))
@@ -1812,6 +1817,9 @@ func (m *SyncSummary) SizeVT() (n int) {
 	}
 	if m.Marks != 0 {
 		n += 9
+	}
+	if m.DroppedClock != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DroppedClock))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3799,6 +3807,25 @@ func (m *SyncSummary) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Marks = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DroppedClock", wireType)
+			}
+			m.DroppedClock = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DroppedClock |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

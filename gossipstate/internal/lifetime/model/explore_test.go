@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -43,6 +44,8 @@ var models = map[string]budget{
 	"restored beside a newcomer":   {nodes: 3, keys: 1, writes: 3, collects: 2, adopts: 1, drops: 1, snapshots: 1, restoredDisks: 1},
 	"a write between two hidden":   {nodes: 3, keys: 1, writes: 3, adopts: 1, drops: 1, rules: 1, lateRule: true},
 	"a delete between two hidden":  {nodes: 3, keys: 1, writes: 3, collects: 1, adopts: 1, rules: 1, lateRule: true},
+	"a crash after a late write":   {nodes: 3, keys: 1, writes: 4, collects: 1, snapshots: 1, crashes: 1},
+	"a late write is overwritten":  {nodes: 3, keys: 1, writes: 4, collects: 1, drops: 1},
 	"retirement with adoption":     {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, deep: true},
 	"created again among three":    {nodes: 3, keys: 1, writes: 3, collects: 1, drops: 1, deep: true},
 	"a fourth node joins":          {nodes: 3, keys: 1, writes: 2, collects: 1, drops: 1, newcomers: 1, deep: true},
@@ -59,6 +62,13 @@ var openings = map[string][]string{
 		"n1 sets k0", "n0 fetches n1 from n1", "n2 fetches n1 from n1", "n0 deletes k0", "n1 fetches n0 from n0", "n1 sets k0",
 	},
 	"behind an older delete": {"n1 sets k0", "n1 deletes k0", "n0 sets k0", "n2 fetches n0 from n0", "n2 deletes k0", "n2 drops n0"},
+	"a crash after a late write": {
+		"n2 sets k0", "n2 deletes k0", "n1 fetches n2 from n2", "snapshot", "n2 collects k0", "n1 fetches n2 from n2",
+		"n0 sets k0", "n1 fetches n0 from n0",
+	},
+	"a late write is overwritten": {
+		"n1 sets k0", "n1 deletes k0", "n0 fetches n1 from n1", "n0 drops n1", "n0 collects k0", "n2 sets k0", "n0 fetches n2 from n2",
+	},
 	"restored behind a new key": {
 		"n1 sets k0", "n0 fetches n1 from n1", "n0 deletes k0", "n1 fetches n0 from n0", "n1 withdraws k0", "snapshot",
 		"n1 collects k0", "n0 fetches n1 from n1", "n0 collects k0", "n1 fetches n0 from n0", "n1 sets k0",
@@ -358,6 +368,7 @@ func (x *explorer) visit(from *state) (counterexample string) {
 		}
 		atRest = atRest && st.cost != nil
 		violation := s.checkStep(from)
+		s.discardUnusedClocks()
 		if hash := maphash.Comparable(x.seed, s); violation == "" && !x.seen[hash] {
 			x.seen[hash] = true
 			violation = x.visit(&s)
@@ -370,6 +381,17 @@ func (x *explorer) visit(from *state) (counterexample string) {
 		return from.settle(x.steps)
 	}
 	return ""
+}
+
+// discardUnusedClocks merges the states that differ only in dropped clocks which no write is left to use.
+func (s *state) discardUnusedClocks() {
+	if s.left.writes > 0 {
+		return
+	}
+	s.disk.dropped = 0
+	for n := range s.nodes {
+		s.nodes[n].dropped = 0
+	}
 }
 
 func (s *state) pay(st step) bool {
@@ -403,9 +425,9 @@ func TestTheRulesKeepThePromisesInEveryOrder(t *testing.T) {
 func TestEachRuleIsNeeded(t *testing.T) {
 	for f, model := range map[flaw]string{
 		noRefusal: "adoption", noGaps: "a peer is no witness", noUndecided: "created again among three",
-		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
-		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
-		noOutlasting: "behind an older delete", noOutdated: "restored behind a new key",
+		noExtra: "retirement with adoption", noDispute: "a late write is overwritten",
+		noStoredClock: "a crash after a late write", noLastWrites: "a crash between batches",
+		noOutlasting: "behind an older delete", noDroppedClock: "restored behind a new key",
 		noMarks: "retirement and return", noFallback: "a write between two hidden",
 		noKeptTombstone: "a delete between two hidden",
 	} {
@@ -414,6 +436,6 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		}
 		_, counterexample := explore(t, model, f)
 		t.Log(counterexample)
-		require.NotEmpty(t, counterexample, "flaw %d", f)
+		assert.NotEmpty(t, counterexample, "flaw %d", f)
 	}
 }

@@ -38,8 +38,8 @@ func original(w id) id {
 	return w
 }
 
-// newer reports whether a was written after b. If b beats it all the same, the two were concurrent, or a has created
-// the key again after b was dropped. No node can tell which.
+// newer reports whether a was written after b. If b beats it all the same, the two were concurrent, or the author
+// of a knew only that b had been dropped. No node can tell which.
 func newer(a, b id) bool { return original(a) > original(b) }
 
 type write struct {
@@ -74,6 +74,7 @@ type node struct {
 	extra     set            // writes that count as received although none does
 	gaps      [nodes]version // the node is stale until a witness of each owner's version has reported
 	reported  set            // the peers that have reported since the latest gap
+	dropped   uint8          // a key that this node creates starts above this clock
 	forbidden set            // the nodes that the write rule forbids; empty until this node has the rule
 }
 
@@ -94,10 +95,10 @@ const (
 	noUndecided
 	noExtra
 	noDispute
+	noDroppedClock
 	noStoredClock
 	noLastWrites
 	noOutlasting
-	noOutdated
 	noMarks
 	noFallback
 	noKeptTombstone
@@ -179,9 +180,17 @@ func (m *network) change(n *node, byOwner bool, apply func()) (pinned bool) {
 		case m.hidesOlder(n, was) || !byOwner:
 			n.pins[key] = pin{write: was}
 		}
+		m.noteGone(n, was)
 	}
 	m.noteShown(n)
 	return pinned
+}
+
+// noteGone raises the node's dropped clock if it shows neither w nor a later write.
+func (m *network) noteGone(n *node, w id) {
+	if m.beats(w, m.shown(n, m.writes[w].key)) {
+		n.dropped = max(n.dropped, m.writes[w].clock)
+	}
 }
 
 // hidesOlder reports whether n would show an older value without w: now, under other rules, or once a still older
@@ -218,7 +227,7 @@ func (m *network) sign(self, key uint8, e entry) {
 }
 
 // put writes or deletes a key. Its clock is one above those that the node has under the key: in memory, in its store, or as
-// an undecided write.
+// an undecided write. A created key also starts above the dropped clock.
 func (m *network) put(self, key uint8, deletes bool, replaces set, stored *node) bool {
 	n := &m.nodes[self]
 	if !n.permits(self) || (deletes && !m.isValue(m.shown(n, key))) {
@@ -235,6 +244,9 @@ func (m *network) put(self, key uint8, deletes bool, replaces set, stored *node)
 		if n.undecided.has(w) && m.writes[w].key == key {
 			clock = max(clock, m.writes[w].clock)
 		}
+	}
+	if !m.isValue(m.shown(n, key)) && m.flaw != noDroppedClock {
+		clock = max(clock, n.dropped)
 	}
 	m.count++
 	m.writes[m.count] = write{key, self, clock + 1, n.copies[self].version + 1, deletes, replaces}
@@ -260,6 +272,7 @@ func (m *network) collect(self, key uint8) bool {
 	n := &m.nodes[self]
 	if p := n.pins[key]; m.writes[p.write].deletes && !m.hidesOlder(n, p.write) {
 		n.pins[key] = pin{}
+		m.noteGone(n, p.write)
 		return true
 	}
 	own := &n.copies[self]
@@ -278,6 +291,7 @@ func (m *network) collect(self, key uint8) bool {
 	}
 	own.version++
 	own.floor, own.entries[key] = max(own.floor, e.version), entry{}
+	m.noteGone(n, e.write)
 	return true
 }
 
@@ -449,6 +463,7 @@ func (m *network) review(self, from uint8) bool {
 		}
 	}
 	before := *n
+	n.dropped = max(n.dropped, peer.dropped)
 	m.closeGaps(n, from)
 	m.inheritMarks(n, peer)
 	for key, p := range n.pins {
@@ -465,6 +480,7 @@ func (m *network) unpin(n *node, key uint8) {
 	switch was := n.pins[key].write; {
 	case !m.hidesOlder(n, was):
 		n.pins[key] = pin{}
+		m.noteGone(n, was)
 	case m.isValue(was):
 		n.pins[key] = pin{write: tombstoneOf(was)}
 	}
@@ -560,24 +576,6 @@ func (m *network) restore(self uint8, disk node) {
 	own := n.copies[self]
 	*n = disk
 	m.apply(n, self, own)
-	for _, e := range own.entries {
-		w := m.writes[e.write]
-		wasLost := w.author == self && w.version > disk.copies[self].version
-		if wasLost && m.isValue(e.write) && !e.withdrawn && m.flaw != noOutdated {
-			m.dropOutdated(self, e.write)
-		}
-	}
-}
-
-// dropOutdated removes the writes of a restored disk that beat w. The node wrote w later, so they had been dropped by then.
-func (m *network) dropOutdated(self uint8, w id) {
-	n, key := &m.nodes[self], m.writes[w].key
-	for owner, c := range n.copies {
-		if e := c.entries[key]; !e.withdrawn && m.beats(e.write, w) {
-			m.drop(self, uint8(owner))
-		}
-	}
-	n.pins[key] = pin{}
 }
 
 // crash starts a node from its last batch, and its own copy, which is always stored. The writes that its last writes
