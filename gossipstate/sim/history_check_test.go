@@ -43,6 +43,8 @@ type write struct {
 	unverified  bool      // some node has dropped it as the copy of a revoked keeper
 	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
 	firstExcuse exception // for the statistics
+
+	startsWithout int // how often its node has started on a disk that lacks it
 }
 
 func (w *write) isDelete() bool { return w.value == "" }
@@ -74,6 +76,7 @@ type reading struct {
 	asCopy bool     // the value first arrived as an adopted copy
 	// received holds the writes whose entries the node has held, including those that lost to a concurrent write.
 	received writeSet
+	held     writeSet // the same, without the writes that it has only known as replaced
 }
 
 type readings map[string]reading
@@ -91,18 +94,24 @@ type checker struct {
 	log       []logLine
 	observe   func([]wire.Entry) // gets the entries of the client's write that is in progress
 
+	strict     bool                          // see history_strict_test.go
+	dropped    map[string][]droppedTombstone // by key
+	lastSigned map[ownKey]gossipstate.Record
+	rare       []exception // see useRare
+
 	round      int           // how often the network has settled
 	latestWall time.Duration // see latestWallTime; as of the last change of a clock
 	failedKind violationKind // "" unless the checker found the first violation
 	failedKey  string
 }
 
-func newChecker(s *Sim) *checker {
+func newChecker(s *Sim, strict bool) *checker {
 	c := &checker{
-		s: s, writes: map[string][]*write{}, byValue: map[string]*write{},
+		s: s, strict: strict, writes: map[string][]*write{}, byValue: map[string]*write{},
 		memory: map[*node]readings{}, disk: map[*node]readings{},
 		dirty: map[*node]bool{}, checked: map[*process]uint64{}, forgotten: writeSet{},
-		lastDrop: map[*node]time.Duration{},
+		lastDrop: map[*node]time.Duration{}, dropped: map[string][]droppedTombstone{},
+		lastSigned: map[ownKey]gossipstate.Record{},
 	}
 	s.watcher = c
 	return c
@@ -128,10 +137,11 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 	return made
 }
 
-func (c *checker) signed(_ *process, pending *gossipstate.Pending) {
+func (c *checker) signed(p *process, pending *gossipstate.Pending) {
 	if c.observe != nil {
 		c.observe(pending.Changed())
 	}
+	c.noteDroppedTombstones(p, pending)
 }
 
 // record adds the write m, which n has signed as one of entries.
@@ -149,6 +159,9 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 	c.writes[m.Key] = append(c.writes[m.Key], w)
 	c.byValue[w.value] = w
 	c.note(m.Key, "write %s, expiry %.0f", w, w.expires.Seconds())
+	if c.strict && seen.value == nil {
+		c.checkCreated(w, seen)
+	}
 	return w
 }
 
@@ -165,6 +178,7 @@ func (c *checker) started(p *process) {
 			c.note(key, "  n%d starts without the value of a revoked author", p.node.index)
 			c.dropRevoked(p.node, key)
 		}
+		c.noteStart(p.node, key)
 		c.shows(p, key, r)
 	}
 	c.flushed(p)
@@ -212,7 +226,7 @@ func (c *checker) dropRevoked(n *node, key string) {
 	was := c.memory[n][key]
 	received := maps.Clone(was.received)
 	delete(received, was.value)
-	c.remember(n, key, reading{past: was.past, received: received})
+	c.remember(n, key, reading{past: was.past, received: received, held: was.held})
 }
 
 func (c *checker) remember(n *node, key string, r reading) {
@@ -225,7 +239,8 @@ func (c *checker) noteReceived(p *process, key string) {
 	for _, r := range mainStateOf(p).Writers(key) {
 		seen := c.memory[p.node][key]
 		w := cmp.Or(c.valueOf(r), c.deleteOf(r))
-		if w != nil && !seen.received[w] {
+		if w != nil && !(seen.received[w] && seen.held[w]) {
+			seen.held = seen.held.with(w, nil)
 			seen.received = seen.received.with(w, w.replaces)
 			c.remember(p.node, key, seen)
 		}
@@ -284,6 +299,7 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 	for _, gone := range ready.Gone {
 		c.note("", "  n%d drops n%d", p.node.index, c.s.byID[gone.Owner].index)
 		c.lastDrop[p.node] = c.s.Now()
+		c.noteForgottenTombstones(p, c.s.byID[gone.Owner])
 	}
 	for _, o := range ready.Overrides {
 		for _, key := range o.Keys {
@@ -302,7 +318,7 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		return
 	}
 	c.note(key, "  n%d shows %s", p.node.index, c.describeRecord(r))
-	next := reading{value: now, past: was.past, asCopy: r.Live() && r.Author() != r.Owner, received: was.received}
+	next := reading{value: now, past: was.past, asCopy: r.Live() && r.Author() != r.Owner, received: was.received, held: was.held}
 	fellBack := now == nil && r.Entry != nil && ranksBelow(r, was.value)
 	switch {
 	case p.node.follows && fellBack && c.excuseOnlyHolderAway(p, was, now):
@@ -311,13 +327,17 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		next.past = c.pastAfterDelete(was, r)
 	case p.node.follows && (now == nil || was.past[now]) && c.excuseOnlyHolderAway(p, was, now):
 		next = reading{value: now}
+	case now == nil && c.excuseRareLoss(p, was.value):
 	case now == nil:
 		c.fail(valueLost, key, "n%d has lost %s", p.node.index, was.value)
-	case was.past[now] && !c.mayReturn(now, was):
+	case was.past[now] && !c.mayReturn(now, was) && !c.excuseRareReturn(p, r, was):
 		c.fail(valueRevived, key, "n%d shows %s again", p.node.index, now)
 	default:
 		next.past = was.past.with(nil, now.replaces)
 		delete(next.past, now)
+		if c.strict {
+			c.checkHighestShown(p.node, now, was)
+		}
 	}
 	c.remember(p.node, key, next)
 }
@@ -356,6 +376,9 @@ func (c *checker) mayBeat(w, v *write) bool {
 		return c.forgotten[w]
 	case hasLostADisk(w.node): // recovery raises the clocks of its writes
 		return true
+	}
+	if c.strict {
+		return compareVersions(w, v) > 0
 	}
 	return w.clock >= v.clock
 }
@@ -419,6 +442,9 @@ func (c *checker) checkSettled(key string, holders []*node) {
 		case w.replaces[final] && !c.forgotten[final]:
 			c.fail(settledRevived, key, "in the end %s is back, which %s had replaced", final, w)
 		}
+	}
+	if c.strict {
+		c.checkHighestSettled(key, final)
 	}
 	if final != nil {
 		final.mayBeLost = false // it has survived, and every holder has it

@@ -53,6 +53,9 @@ func (c *checker) allowReturn(w *write, reason exception) {
 
 func (c *checker) noteExcuse(w *write, reason exception) {
 	c.note(w.key, "  %s: %s", reason, w)
+	if c.strict && reason != deleteForgotten {
+		c.fail(notOrdinary, w.key, "%s needs the exception %q", w, reason)
+	}
 	if w.firstExcuse == "" {
 		w.firstExcuse = reason
 	}
@@ -173,10 +176,15 @@ func (c *checker) excuseReadmitted(n *node) {
 	}
 }
 
+// holdersHeardBy returns the holders that p has heard within forget_after.
+func (c *checker) holdersHeardBy(p *process) []*node {
+	return slices.DeleteFunc(slices.Clone(c.s.nodes), func(n *node) bool { return n.follows || silenceOf(p, n) > day })
+}
+
 // excuseOnlyHolderAway reports whether a follower may go back from was to now, which may be nil. It cannot pass a write on,
 // so it gives one up that no holder has which it has heard within forget_after.
 func (c *checker) excuseOnlyHolderAway(p *process, was reading, now *write) bool {
-	heard := slices.DeleteFunc(slices.Clone(c.s.nodes), func(n *node) bool { return n.follows || silenceOf(p, n) > day })
+	heard := c.holdersHeardBy(p)
 	undone := slices.DeleteFunc(c.allWrites(), func(w *write) bool {
 		return w != was.value && !(was.past[w] && w.replaces[now])
 	})
@@ -195,6 +203,8 @@ func (c *checker) excuseForgottenDelete(v *write, was reading) bool {
 	for _, w := range c.writes[v.key] {
 		switch older := w.at < v.at || w.written < v.written; {
 		case w == v, !c.mayBeat(w, v):
+		case older && c.strict:
+			lost = lost || c.excuseLateWrite(v, w)
 		case older:
 			stamped := time.UnixMilli(int64(w.written)).Sub(epoch) // a tombstone ages from there
 			lost = lost || isShortOfSpace(c.s) || c.s.Now()-min(w.at, stamped) > historyTombstoneTTL

@@ -47,7 +47,7 @@ func newFleet(seed uint64, nodes int, authority bool) *fleet {
 func fleetOf(setup historySetup) *fleet {
 	s := newHistorySim(setup)
 	return &fleet{
-		checker: newChecker(s), machines: slices.Clone(s.nodes),
+		checker: newChecker(s, setup.strict), machines: slices.Clone(s.nodes),
 		snapshots: map[*node]diskSnapshot{},
 	}
 }

@@ -13,8 +13,9 @@ import (
 
 // keyHistory is all that is needed to repeat a run.
 type keyHistory struct {
-	comments []string
-	fails    violationKind // of a known failure; otherwise ""
+	comments   []string
+	fails      violationKind // of a known failure; otherwise ""
+	exceptions []exception   // the rare ones that it needs
 	historySetup
 	operations []operation
 }
@@ -27,6 +28,7 @@ type historySetup struct {
 	quota        int   // entries of each owner; 0 is the default quota
 	memory       int   // the budget of each node in KiB; 0 is the default
 	followers    int   // how many of the last nodes only read
+	strict       bool  // the faults are ordinary ones; see history_strict_test.go
 }
 
 // operation is one line of a history. The form of a word tells which field it belongs to.
@@ -79,10 +81,16 @@ func (h keyHistory) String() string {
 	if h.fails != "" {
 		fmt.Fprintln(&b, "fails:", h.fails)
 	}
+	for _, reason := range h.exceptions {
+		fmt.Fprintln(&b, "exception:", reason)
+	}
 	fmt.Fprintln(&b, "seed:", h.seed)
 	fmt.Fprintln(&b, "nodes:", h.nodes)
 	if h.authority {
 		fmt.Fprintln(&b, "authority: true")
+	}
+	if h.strict {
+		fmt.Fprintln(&b, "strict: true")
 	}
 	if len(h.withoutTopic) > 0 {
 		fmt.Fprintln(&b, "without-topic:"+formatNodes(h.withoutTopic))
@@ -133,12 +141,16 @@ func (h *keyHistory) parseSetting(name, value string) (err error) {
 	switch name {
 	case "fails":
 		h.fails = violationKind(value)
+	case "exception":
+		h.exceptions = append(h.exceptions, exception(value))
 	case "seed":
 		h.seed, err = strconv.ParseUint(value, 10, 64)
 	case "nodes":
 		h.nodes, err = strconv.Atoi(value)
 	case "authority":
 		h.authority, err = strconv.ParseBool(value)
+	case "strict":
+		h.strict, err = strconv.ParseBool(value)
 	case "quota":
 		h.quota, err = strconv.Atoi(value)
 	case "memory":

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -75,3 +76,6 @@ func silenceOf(p *process, n *node) time.Duration { return p.s.now().Sub(p.Live.
 func isShortOfSpace(s *Sim) bool {
 	return s.quota != wire.BaseLimits() || s.maxMemory <= smallMemory<<10
 }
+
+// isFreed reports whether r is the withdrawal of a replaced value, which hides nothing.
+func isFreed(r gossipstate.Record) bool { return origin.Of(r.Owner, r.Entry).Ending() == origin.Freed }

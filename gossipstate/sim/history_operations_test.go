@@ -120,6 +120,16 @@ var operationKinds = []operationKind{
 		},
 	},
 	{
+		name: "outage", usage: "DURATION",
+		apply: func(f *fleet, _ *node, o operation) bool {
+			for _, n := range f.machines {
+				f.powerCut(n)
+			}
+			f.wait(o.duration)
+			return true
+		},
+	},
+	{
 		name: "settle",
 		apply: func(f *fleet, _ *node, _ operation) bool {
 			f.settle()

@@ -78,7 +78,7 @@ func (r *historyRun) result() historyResult {
 		history: r.applied, violation: r.s.violation, key: r.failedKey,
 		trace: r.s.Trace(), excuses: r.countExcuses(),
 	}
-	result.history.fails = r.failedKind
+	result.history.fails, result.history.exceptions = r.failedKind, r.rare
 	if v := result.violation; v != nil && r.failedKind == "" {
 		result.history.fails = kindOfInvariant(v.What)
 		v.What += "\n" + strings.Join(r.logOf(""), "\n")

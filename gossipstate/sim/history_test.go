@@ -80,9 +80,12 @@ func TestStoredHistoriesPass(t *testing.T) {
 			t.Parallel()
 			text, err := os.ReadFile(path)
 			require.NoError(t, err)
-			if result := replayPlain(mustParseHistory(t, string(text))); result.violation != nil {
-				t.Error(result.report())
+			history := mustParseHistory(t, string(text))
+			result := replayPlain(history)
+			if result.violation != nil {
+				t.Fatal(result.report())
 			}
+			require.Equal(t, history.exceptions, result.history.exceptions)
 		})
 	}
 }

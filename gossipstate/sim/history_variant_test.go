@@ -36,6 +36,7 @@ func runVariant(h keyHistory, seed uint64) historyResult {
 	if h.seed = seed; h.quota > 0 {
 		h.quota += 3 * denseKeys
 	}
+	h.strict = false // the added operations need not be ordinary
 	g := generator{startRun(h.historySetup, nil), rng, 0}
 	for _, o := range h.operations {
 		if o.name == "wait" && o.duration < day && rng.IntN(4) == 0 {

@@ -1,0 +1,83 @@
+package sim
+
+// This file holds the exceptions of docs/guarantees.md that few histories need. The checker tries them only when a check would
+// otherwise fail, and a stored history may use only the one that it names.
+
+import (
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+)
+
+const (
+	successorAway      exception = "only holder of the successor away"
+	lostDuringRecovery exception = "lost during recovery"
+	raisedByRecovery   exception = "raised by a recovery"
+	onlyFollowerHadIt  exception = "only a follower had the delete and the value"
+	lateWithoutAccess  exception = "late write of a removed node"
+)
+
+// maxRecoveryRestarts is how often a node may restart before it has got its lost writes back.
+const maxRecoveryRestarts = 16
+
+// noteStart counts a start of n for those of its own writes that it has lost with a disk.
+func (c *checker) noteStart(n *node, key string) {
+	for _, w := range c.writes[key] {
+		if w.node == n && !c.isStored(w, []*node{n}) {
+			w.startsWithout++
+		}
+	}
+}
+
+// excuseRareLoss reports whether p may lose v although no write has ended it.
+func (c *checker) excuseRareLoss(p *process, v *write) bool {
+	heard := c.holdersHeardBy(p)
+	isAway := func(w *write) bool { return w.replaces[v] && !c.isStored(w, heard) }
+	switch {
+	case v.startsWithout > maxRecoveryRestarts:
+		c.allowLoss(v, c.useRare(lostDuringRecovery))
+	case slices.ContainsFunc(c.writes[v.key], isAway):
+		c.noteExcuse(v, c.useRare(successorAway))
+	default:
+		return false
+	}
+	return true
+}
+
+// excuseRareReturn reports whether p may show the value r again.
+func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading) bool {
+	v := c.valueOf(r)
+	successors := slices.DeleteFunc(slices.Clone(c.writes[v.key]), func(w *write) bool { return !w.replaces[v] })
+	switch {
+	case r.Entry.Clock > v.clock && c.writtenDuringRecovery(append(successors, v)):
+		c.allowReturn(v, c.useRare(raisedByRecovery))
+	case !c.isLate(v, v):
+		return false
+	case p.node.follows && len(successors) == 0:
+		c.noteExcuse(v, c.useRare(onlyFollowerHadIt))
+	case v.firstExcuse == noAccess && !was.held[v]:
+		c.allowReturn(v, c.useRare(lateWithoutAccess))
+	default:
+		return false
+	}
+	return true
+}
+
+// writtenDuringRecovery reports whether each of writes was made by a node that lacked an earlier write of its own to the key.
+func (c *checker) writtenDuringRecovery(writes []*write) bool {
+	for _, w := range writes {
+		wasLost := func(earlier *write) bool { return earlier.node == w.node && earlier.at < w.at && !w.replaces[earlier] }
+		if !hasLostADisk(w.node) || !slices.ContainsFunc(c.writes[w.key], wasLost) {
+			return false
+		}
+	}
+	return true
+}
+
+// useRare records that the history needs an exception, and returns it.
+func (c *checker) useRare(reason exception) exception {
+	if !slices.Contains(c.rare, reason) {
+		c.rare = append(c.rare, reason)
+	}
+	return reason
+}
