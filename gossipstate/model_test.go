@@ -21,6 +21,8 @@ type slowState struct {
 	copies map[ID]slowCopy
 	parts  map[ID]Digest       // the newest digest among the staged parts of each owner
 	seen   map[eventKey]string // what a reader knows who replays the events
+
+	dropped Clock // created keys start above it
 }
 
 // slowCopy is an owner's state at one digest.
@@ -226,6 +228,11 @@ func (m *slowState) replace(t tester, owner ID, next slowCopy, r *Result) {
 	} else {
 		m.copies[owner] = next
 	}
+	for key, e := range before.entries {
+		if _, stays := next.entries[key]; !stays {
+			m.noteDropped(e)
+		}
+	}
 	if staged := m.parts[owner]; next.entries == nil || staged.Compare(&next.digest) <= 0 {
 		delete(m.parts, owner)
 	}
@@ -267,6 +274,25 @@ func (m *slowState) losers(owner ID, next slowCopy) (losers map[string]ID, maybe
 		}
 	}
 	return losers, maybe
+}
+
+// noteDropped records the clock of an entry that goes, unless its key still has a value with such a clock.
+func (m *slowState) noteDropped(e Entry) {
+	winner := m.winner(e.Key)
+	continues := slowShared(e.Key) && winner.Live() && winner.Entry.Clock >= e.Clock
+	if !continues && !Internal(e.Key) {
+		m.dropped = max(m.dropped, e.Clock)
+	}
+}
+
+// hasValue reports whether owner would read a value under key, if it had the given entries.
+func (m *slowState) hasValue(owner ID, entries map[string]Entry, key string) bool {
+	view := slowState{copies: map[ID]slowCopy{}}
+	if slowShared(key) {
+		maps.Copy(view.copies, m.copies)
+	}
+	view.copies[owner] = slowCopy{entries: entries}
+	return view.winner(key).Live()
 }
 
 // replay has the reader follow events.
@@ -318,11 +344,19 @@ func (m *slowState) requireWritten(t tester, owner ID, mutations []Mutation, p *
 			e.Tombstone = true
 		default:
 			e.Value, e.ContentType, e.Expires = mutation.Value, mutation.ContentType, mutation.Expires
+			if !Internal(e.Key) && !m.hasValue(owner, want, e.Key) {
+				e.Clock = max(e.Clock, m.dropped+1)
+			}
 		}
 		want[mutation.Key] = e
 	}
 	m.requireFloor(t, owner, want, next, forgetBefore)
-	maps.DeleteFunc(want, func(_ string, e Entry) bool { return e.Tombstone && e.Version <= d.Floor })
+	for key, e := range want {
+		if e.Tombstone && e.Version <= d.Floor {
+			m.noteDropped(e)
+			delete(want, key)
+		}
+	}
 	requireSame(t, true, maps.EqualFunc(want, next.entries, sameEntries), "it signs something else than it was told")
 	return next
 }

@@ -236,7 +236,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.strandBytes += len(next.digest.BeatStrands)
 	s.stages.dropCovered(&next.digest)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
-	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
+	r.Events = slices.Grow(r.Events, len(swaps)) // removed keys were tombstones or get pinned, and so rarely have events
 	s.order.expect(len(swaps)+len(r.Removed), s.entries)
 	for _, sw := range swaps {
 		if sw.after != nil {

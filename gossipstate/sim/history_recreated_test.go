@@ -1,7 +1,7 @@
 package sim
 
-// This file generates histories in which a restored disk predates the deletion of keys that have been created again. Their
-// clocks count from 1 again, so the old writes on that disk rank above the current ones. Other generators rarely get there.
+// This file generates histories in which a restored disk predates the deletion of keys that have been created again. The old
+// writes on that disk must not beat the current ones. Other generators rarely get there.
 
 import (
 	"cmp"

@@ -37,6 +37,7 @@ func validSyncFrames() []vector {
 	salted := message(nil).bytes(1, sampleSalt[:])
 	opening := wire.SyncHello{Salt: sampleSalt, Topics: []wire.SyncSummary{{Topic: "members", Owners: 5}, {Topic: "main", Owners: 300}}}
 	answer := wire.SyncHello{Salt: sampleSalt, Topics: []wire.SyncSummary{{Topic: "members", Owners: 5, Fingerprint: math.MaxUint64}, {Topic: "main", Fingerprint: 1}}}
+	dropped := wire.SyncHello{Salt: sampleSalt, Topics: []wire.SyncSummary{{Topic: "main", Owners: 3, DroppedClock: 300}}}
 	item := wire.Item{Owner: alice.id, Generation: sampleGen, Version: 300, Root: slowRoot(sampleEntries(3))}
 	items := wire.SyncItems{Topic: "main", Items: []wire.Item{item, {Owner: bob.id, Generation: math.MaxUint64, Version: math.MaxUint64, Root: item.Root}}, More: true}
 	listed := message(nil).bytes(1, []byte("main")).sub(2, slowItem(&items.Items[0])).sub(2, slowItem(&items.Items[1])).bool(3, true)
@@ -52,6 +53,8 @@ func validSyncFrames() []vector {
 			message(nil).sub(1, salted.sub(2, slowSummary("members", 5, 0)).sub(2, slowSummary("main", 300, 0)))),
 		valid("sync-hello-answer", "Answers it, with fingerprints.", wire.SyncFrame{Hello: &answer},
 			message(nil).sub(1, salted.sub(2, slowSummary("members", 5, math.MaxUint64)).sub(2, slowSummary("main", 0, 1)))),
+		valid("sync-hello-dropped-clock", "The sender creates keys above the clock 300.", wire.SyncFrame{Hello: &dropped},
+			message(nil).sub(1, salted.sub(2, slowSummary("main", 3, 0).uint(6, 300)))),
 		valid("sync-items", "Two owners' digests, more follow.", wire.SyncFrame{Items: &items}, message(nil).sub(2, listed)),
 		valid("sync-items-none", "A topic of which nothing is held.", wire.SyncFrame{Items: &wire.SyncItems{Topic: "main"}},
 			message(nil).sub(2, message(nil).bytes(1, []byte("main")))),

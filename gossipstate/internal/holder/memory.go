@@ -99,7 +99,7 @@ func (h *Holder) SetMaxMemory(bytes int) { h.memory.limit = bytes }
 
 // Fits reports whether the update with digest d can be applied without any eviction.
 func (h *Holder) Fits(tt *Topic, d *gossipstate.Digest) bool {
-	return h.Footprint()+tt.State.Growth(d) <= h.memory.limit && !h.memory.excludes(tt, d)
+	return h.footprintAgainst(tt)+tt.State.Growth(d) <= h.memory.limit && !h.memory.excludes(tt, d)
 }
 
 // excludes reports whether the copy with digest d is rejected whoever owns it, and whatever is evicted. The parts of a copy
@@ -113,12 +113,12 @@ func (m *memoryBudget) excludes(tt *Topic, d *gossipstate.Digest) bool {
 }
 
 // NearlyFull reports whether there is hardly any space for new owners.
-func (h *Holder) NearlyFull() bool {
-	return h.Footprint() > h.memory.limit-h.memory.limit/evictionFraction
-}
+func (h *Holder) NearlyFull() bool { return h.memory.nearlyFull(h.footprintAgainst(h.Members())) }
+
+func (m *memoryBudget) nearlyFull(used int) bool { return used > m.limit-m.limit/evictionFraction }
 
 func (m *memoryBudget) occupancy(h *Holder, tt *Topic) policy.Occupancy {
-	rejects, nearlyFull := m.rejected.hasTopic(tt.Name), h.NearlyFull()
+	rejects, nearlyFull := m.rejected.hasTopic(tt.Name), m.nearlyFull(h.footprintAgainst(tt))
 	if m.follower || tt.Name == wire.Members {
 		nearlyFull = nearlyFull && rejects // new owners are requested until one is recorded as lacking
 	}
@@ -154,7 +154,7 @@ func (m *memoryBudget) reserve(h *Holder, tt *Topic, d *gossipstate.Digest, now 
 		return nil, false
 	}
 	growth := tt.State.Growth(d)
-	over := h.Footprint() + growth - m.limit
+	over := h.footprintAgainst(tt) + growth - m.limit
 	if over > 0 && tt.Name == wire.Members && h.IsMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
 		// Neither the copies that are never rejected nor a lowered budget may use up the reserve.
 		over = min(over-h.exemptFootprint(), tt.State.Footprint()+growth) - m.limit/reserveFraction
@@ -300,13 +300,13 @@ type copyRequest struct {
 // takeFitting ends the rejection of as many lacking copies as fit now, those of the longest-lived owners first, and returns
 // them. They are lacking until they have arrived.
 func (m *memoryBudget) takeFitting(h *Holder) (requests []copyRequest) {
-	free := m.limit - h.Footprint()
+	free := m.limit
 	for _, key := range m.lackingByAge(h) {
 		c, tt := m.lacking[key], h.topics[key.Topic]
 		if !m.rejected.has(key.Topic, key.Owner) || m.excludes(tt, &c.digest) {
 			continue
 		}
-		if growth := max(0, tt.State.Growth(&c.digest)); growth <= free {
+		if growth := max(0, tt.State.Growth(&c.digest)); h.footprintAgainst(tt)+growth <= free {
 			free -= growth
 			delete(m.rejected, key)
 			requests = append(requests, copyRequest{key, c.from})
@@ -522,11 +522,24 @@ func (h *Holder) shrink() {
 	}
 }
 
-// Footprint estimates how much memory the state of all topics takes, in bytes.
+// Footprint estimates how much memory the copies and pins of all topics take, in bytes.
 func (h *Holder) Footprint() int {
 	sum := 0
 	for _, tt := range h.all {
-		sum += tt.State.Footprint()
+		sum += tt.State.Footprint() + h.Life.PinFootprint(tt.Name)
+	}
+	return sum
+}
+
+// footprintAgainst returns the part of the footprint that limits updates on tt. Pins end only once the node holds all that a peer
+// has on their topic and on members, so they must not keep those updates out.
+func (h *Holder) footprintAgainst(tt *Topic) int {
+	if tt.Name != wire.Members && h.Life.PinFootprint(tt.Name) == 0 {
+		return h.Footprint()
+	}
+	sum := 0
+	for _, other := range h.all {
+		sum += other.State.Footprint()
 	}
 	return sum
 }

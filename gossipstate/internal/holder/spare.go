@@ -4,9 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // This file divides the memory that tombstones and overwritten values may take among their owners.
@@ -25,15 +23,13 @@ func (h *Holder) spareMemory(topic string) int {
 	for _, tt := range h.UserTopics() {
 		tombstones += tt.State.Totals().Tombstones
 	}
-	budget, live := h.smallestBudget(topic), h.Footprint()-tombstones*minTombstoneBytes
+	budget, live := h.smallestBudget(topic), h.Footprint()-tombstones*lifetime.EntryFootprint
 	for key, c := range h.memory.lacking {
 		live += max(0, h.topics[key.Topic].State.Growth(&c.digest))
 	}
 	others := tombstones - len(h.topics[topic].State.Tombstones(h.Self))
 	return (min(budget/spareFraction, (budget-live)/2) - others*lifetime.TombstoneBytes) / 2
 }
-
-var minTombstoneBytes = gossipstate.Footprint(&wire.Digest{Entries: 1}) - gossipstate.Footprint(&wire.Digest{})
 
 // smallestBudget returns the smallest memory budget among the running holders of a topic that may write.
 func (h *Holder) smallestBudget(topic string) int {

@@ -96,11 +96,11 @@ func (t *topic) keepKeys(commit func(Commit)) {
 		return
 	}
 	if due || t.pins.adopting {
-		before := len(t.pins.byKey)
+		before := t.pins.active.len()
 		if before > 0 && !t.node.Space(t.name).Leaving {
 			commit(t.commit(Adopt, t.adoptOrphans()))
 		}
-		t.pins.adopting = len(t.pins.byKey) < before
+		t.pins.adopting = t.pins.active.len() < before
 	}
 	if !t.keeper.Due(t.now) {
 		return
@@ -131,7 +131,7 @@ func (e *Engine) mayWrite(key string) bool { return !e.cfg.Follower && e.permits
 
 // orphans returns, sorted by key, the pins that wait for adoption.
 func (t *topic) orphans() []pin {
-	return t.pinsWhere(func(p pin) bool { return p.kind != replaced })
+	return t.pins.active.where(func(p pin) bool { return p.kind != replaced })
 }
 
 // adoptOrphans returns copies of the pins for which it is this node's turn. The waits only save work: peers refuse an
@@ -214,7 +214,7 @@ func (t *topic) matters(p pin) bool {
 
 // overdueOrphans returns the pins that have long waited for their adoption, or for that of a successor.
 func (t *topic) overdueOrphans() []pin {
-	return t.pinsWhere(func(p pin) bool {
+	return t.pins.active.where(func(p pin) bool {
 		awaitsAdoption := p.kind != replaced || t.ruleHidesSuccessor(p)
 		return awaitsAdoption && t.matters(p) && t.now.Sub(p.since) >= 2*t.settleTime()
 	})

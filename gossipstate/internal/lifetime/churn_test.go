@@ -40,18 +40,17 @@ func newAuthority(t *testing.T) *authority {
 	a := &authority{signer: newSigner(0), t: t, clock: time.Unix(1_700_000_000, 0)}
 	table, err := liveness.New(liveness.DefaultConfig(), a.id, a.clock)
 	require.NoError(t, err)
-	domain := wire.Domain{Network: "test", Topic: "main", Large: true}
 	now := func() time.Time { return a.clock }
 	a.Engine = New(Config{Self: a.id, Trusted: true, Keep: true, ForgetAfter: 24 * time.Hour, TombstoneTTL: 168 * time.Hour}, Node{
 		Self: &policy.Self{ID: a.id, Published: true}, Table: table, Stored: now,
 		Peer:  func(wire.ID) Peer { return Peer{ListsTopics: true, Settles: true, Reviews: true} },
 		Spare: func(string) int { return 1 << 20 },
 		Lacks: func(wire.ID, string) bool { return false },
-		Space: func(string) Space { return Space{Quota: domain.Limits(), Budget: 1 << 20} },
+		Space: func(string) Space { return Space{Quota: mainDomain.Limits(), Budget: 1 << 20} },
 		Wall:  func(at time.Time) time.Time { return at },
 	}, rand.New(rand.NewPCG(1, 1)))
 	a.Join(wire.Members, gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: "test", Topic: wire.Members})))
-	a.Join("main", gossipstate.New(gossipstate.DefaultConfig(domain)))
+	a.Join("main", gossipstate.New(gossipstate.DefaultConfig(mainDomain)))
 	require.NoError(t, a.Load("main", func(string) ([]byte, error) { return nil, nil }, a.clock))
 	a.Start(time.Time{}, nil, a.clock)
 	a.edit(a.members.state.Access([]wire.ID{a.id}).Agree(a.members.state, a.id))
@@ -119,5 +118,5 @@ func TestJoinsWorkAfterThousandsOfEphemeralWriters(t *testing.T) {
 	require.Equal(t, members, main.state.Totals().Keys)
 	require.Equal(t, members, main.receipts.count)
 	require.Len(t, main.state.ListOwned(a.id, "result/"), members)
-	require.Empty(t, main.pins.byKey)
+	require.Zero(t, main.pins.active.len())
 }

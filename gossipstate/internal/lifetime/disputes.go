@@ -94,7 +94,7 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 
 // resumeDisputes follows a start. Disputes are not stored, but one about a raised write follows from the entries.
 func (t *topic) resumeDisputes() {
-	for p := range t.sortedPins() {
+	for p := range t.pins.active.sorted() {
 		if r := t.state.Latest(p.Entry.Key); r.Entry != nil && t.isRaised(r) {
 			t.pinAgainst(r, dispute{ground: raised})
 		}
@@ -103,7 +103,7 @@ func (t *topic) resumeDisputes() {
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
-	for _, p := range t.pinsWhere(pin.hasDispute) {
+	for _, p := range t.pins.active.where(pin.hasDispute) {
 		if p.dispute.ground != raised || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
 			continue
 		}
@@ -153,7 +153,7 @@ func (t *topic) canJudge(id wire.ID) bool {
 }
 
 func (t *topic) pinAgainst(r gossipstate.Record, against dispute) {
-	p, pinned := t.pins.byKey[r.Entry.Key]
+	p, pinned := t.pins.active.lookup(r.Entry.Key)
 	if !pinned {
 		shown := t.state.Get(r.Entry.Key)
 		if shown.Entry == nil {
@@ -194,7 +194,8 @@ func (t *topic) pursueDispute(p pin) {
 // dismissJudges stops waiting for some judges, and ends the dispute if none is left.
 func (t *topic) dismissJudges(p pin, done func(wire.ID) bool) {
 	p.dispute.judges = slices.DeleteFunc(p.dispute.judges, done)
-	if t.pins.byKey[p.Entry.Key] = p; len(p.dispute.judges) == 0 {
+	t.pins.active.put(p)
+	if len(p.dispute.judges) == 0 {
 		t.endDispute(p)
 	}
 }
@@ -207,7 +208,7 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 			return c.Owner == r.Owner && r.Entry.Version <= c.Version && c.Version <= held.Version
 		})
 	}
-	for _, p := range t.pinsWhere(pin.hasDispute) {
+	for _, p := range t.pins.active.where(pin.hasDispute) {
 		if p.dispute.ground == unchecked && slices.ContainsFunc(t.disputed(p), holds) {
 			t.dismissJudges(p, func(id wire.ID) bool { return id == judge || judge == p.Owner })
 		}
@@ -218,7 +219,7 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 // this node shows is pinned and adopted, and peers still refuse it if it is obsolete.
 func (t *topic) concedeForbidden() {
 	forbidden := func(r gossipstate.Record) bool { return !t.permits(r.Owner, r.Entry.Key) }
-	for _, p := range t.pinsWhere(pin.hasDispute) {
+	for _, p := range t.pins.active.where(pin.hasDispute) {
 		if p.dispute.ground == unchecked && t.mayWrite(p.Entry.Key) && slices.ContainsFunc(t.disputed(p), forbidden) {
 			t.endDispute(p)
 		}
@@ -227,7 +228,8 @@ func (t *topic) concedeForbidden() {
 
 func (t *topic) endDispute(p pin) {
 	p.dispute = dispute{}
-	if t.pins.byKey[p.Entry.Key] = p; t.hasSuccessor(p) {
+	t.pins.active.put(p)
+	if t.hasSuccessor(p) {
 		t.unpin(p, Synced)
 	}
 }

@@ -135,6 +135,9 @@ func (e *Engine) Join(name string, state *gossipstate.State) {
 		Keep: e.cfg.Keep, After: e.cfg.KeepAfter, ForgetAfter: e.cfg.ForgetAfter, TombstoneTTL: e.cfg.TombstoneTTL,
 		Retain: e.cfg.Trusted,
 	})
+	if old := e.topics[name]; old != nil {
+		t.pins.parts = old.pins.parts // for Erase
+	}
 	e.topics[name], e.nextProgress = t, time.Time{}
 	e.forgotten.leave(name)
 	if name == wire.Members {

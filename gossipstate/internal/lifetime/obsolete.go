@@ -142,7 +142,7 @@ func (t *topic) precedesHidden(w *sourced, shown gossipstate.Record) bool {
 func (t *topic) holdsUnshown(r gossipstate.Record) bool {
 	id := idOf(r)
 	held := slices.DeleteFunc(t.state.Hidden(r.Entry.Key), gossipstate.Record.Withdrawn)
-	if p := t.pins.byKey[r.Entry.Key]; p.hasDispute() && p.dispute.ground != ownObsolete {
+	if p := t.pins.active.get(r.Entry.Key); p.hasDispute() && p.dispute.ground != ownObsolete {
 		held = append(held, t.disputed(p)...)
 	}
 	return slices.ContainsFunc(held, func(other gossipstate.Record) bool { return idOf(other) == id })
@@ -287,7 +287,7 @@ func (t *topic) reviewObjections() {
 // replacePins keeps the pins of obsolete writes from being adopted.
 func (t *topic) replacePins(obsolete []gossipstate.Record) {
 	for _, r := range obsolete {
-		switch p, pinned := t.pins.byKey[r.Entry.Key]; {
+		switch p, pinned := t.pins.active.lookup(r.Entry.Key); {
 		case !pinned, idOf(p.Record) != idOf(r):
 		case p.Live():
 			p.kind = replaced

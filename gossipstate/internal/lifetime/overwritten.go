@@ -55,7 +55,7 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 			w.add(b.since, t.state.Get(key))
 		}
 	}
-	if len(t.pins.byKey) > 0 {
+	if t.pins.active.len() > 0 {
 		t.own.waiting = nil // the state does not report the changes of pins
 	}
 	return mutations
@@ -65,7 +65,7 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 // due too.
 func (t *topic) changedBeaten(space Space) (keys []string, suffice bool) {
 	w := t.own.waiting
-	if w == nil || w.access != t.access || len(t.pins.byKey) > 0 {
+	if w == nil || w.access != t.access || t.pins.active.len() > 0 {
 		return nil, false
 	}
 	changed, complete := t.state.ContestedSince(w.contests)
@@ -126,7 +126,7 @@ func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	case !t.cfg.Trusted && successor.Live():
 		// Nothing is pinned in an open network, and the successor goes when its owner is forgotten. This value then shows again.
 		return t.nearlyFull(t.cfg.Self, space.Quota)
-	case t.pins.byKey[key].hasDispute():
+	case t.pins.active.get(key).hasDispute():
 		return false // the successor may be withdrawn instead
 	case t.own.beaten[key].overruled, t.waitIsOver(since, successor.Entry.Written):
 		return true

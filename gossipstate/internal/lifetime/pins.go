@@ -5,8 +5,6 @@ package lifetime
 
 import (
 	"bytes"
-	"iter"
-	"maps"
 	"slices"
 	"time"
 
@@ -32,17 +30,18 @@ type pin struct {
 	since time.Time
 	// unnamed is set if an adopted copy must not name the source; see sourceFor.
 	unnamed bool
+	deleted bool // it has ended without a successor, and is stored as a tombstone
 	dispute dispute
 }
 
-// footprint returns about how many bytes of memory p takes.
-func (p pin) footprint() int64 { return int64(TombstoneBytes + len(p.Entry.Value)) }
+func (p pin) hasValue() bool { return p.Live() && !p.deleted }
 
 type pins struct {
-	byKey   map[string]pin
-	ended   map[string]pin // stay in the store until their successors are there too
+	active  pinSet
+	ended   pinSet // stay in the store until their successors are there too
 	endedAt time.Time
 	changed bool // since the last Save
+	parts   storedParts
 
 	// These describe the change in progress.
 	fresh  []string                      // the keys that it has pinned
@@ -55,19 +54,27 @@ type pins struct {
 }
 
 // rest is the pause after a pass over all pins, so that many of them take only a few percent of a core. Guess.
-func (p *pins) rest() time.Duration { return time.Duration(len(p.byKey)) * 50 * time.Microsecond }
+func (p *pins) rest() time.Duration { return time.Duration(p.active.len()) * 50 * time.Microsecond }
 
 // Hold implements gossipstate.Guard.
 func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 	key := shown.Entry.Key
-	if p, pinned := t.pins.byKey[key]; pinned {
+	if p, pinned := t.pins.active.lookup(key); pinned {
 		if loading := t.access != nil && !t.ruled; loading || !succeeds(winner, shown) || p.disputes(winner) {
 			return shown
 		}
-		t.endPin(key)
+		t.endPin(p)
 		return gossipstate.Record{}
 	}
-	t.noteYielded(shown, winner)
+	pinned := t.pinUnlessReplaced(shown, winner)
+	if pinned.Entry == nil {
+		t.noteYielded(shown, winner)
+	}
+	return pinned
+}
+
+// pinUnlessReplaced is Hold for a key that has no pin yet.
+func (t *topic) pinUnlessReplaced(shown, winner gossipstate.Record) gossipstate.Record {
 	if !shown.Live() && winner.Entry == nil && t.pins.keeps == nil {
 		t.newestDropped = later(t.newestDropped, t.writtenAt(shown.Entry))
 	}
@@ -84,8 +91,8 @@ func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 	if !t.worthPinning(shown, winner) {
 		return gossipstate.Record{}
 	}
-	put(&t.pins.byKey, key, pin{sourced: sourced{Record: shown}})
-	t.pins.changed, t.pins.fresh = true, append(t.pins.fresh, key)
+	t.pins.active.put(pin{sourced: sourced{Record: shown}})
+	t.pins.changed, t.pins.fresh = true, append(t.pins.fresh, shown.Entry.Key)
 	return shown
 }
 
@@ -184,12 +191,12 @@ func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
 
 // pinning runs a change that is not an update. It pins the values for which keeps is false only as tombstones.
 func (t *topic) pinning(keeps func(gossipstate.Record) bool, change func()) {
-	held := t.pinsWhere(t.isHeld)
+	held := t.pins.active.where(t.isHeld)
 	t.pins.keeps = keeps
 	change()
 	t.pins.keeps = nil
 	for _, was := range held {
-		if p, pinned := t.pins.byKey[was.Entry.Key]; pinned && !t.isHeld(p) && keeps(p.Record) {
+		if p, pinned := t.pins.active.lookup(was.Entry.Key); pinned && !t.isHeld(p) && keeps(p.Record) {
 			p.kind = orphaned
 			t.setPin(p, Synced)
 		}
@@ -203,7 +210,7 @@ func (t *topic) isHeld(p pin) bool { return slices.Contains(t.state.Writers(p.En
 // any. A pinned tombstone is always to be adopted. stampPins reports whether the change has pinned a value.
 func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 	for _, key := range t.pins.fresh {
-		p, pinned := t.pins.byKey[key]
+		p, pinned := t.pins.active.lookup(key)
 		if !pinned {
 			continue
 		}
@@ -215,7 +222,8 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 		if p = t.newPin(p.Record, kind, &d); lostWithDisk {
 			p.kind = orphaned // see marksOfHeld
 		}
-		t.pins.byKey[key], values = p, values || p.Live()
+		t.pins.active.put(p)
+		values = values || p.Live()
 		t.hurryReview()
 	}
 	t.pins.fresh = nil
@@ -246,7 +254,7 @@ func (t *topic) newPin(r gossipstate.Record, kind pinKind, d *wire.Digest) pin {
 // sourceFor returns the source that an adopted copy of r names. It names none in the state of an older release, which
 // also removes values that have not been replaced.
 func (t *topic) sourceFor(r gossipstate.Record) origin.Source {
-	p := t.pins.byKey[r.Entry.Key]
+	p := t.pins.active.get(r.Entry.Key)
 	if p.Record != r {
 		d, _, _ := t.state.Digest(r.Owner)
 		p = t.newPin(r, orphaned, &d)
@@ -258,14 +266,14 @@ func (t *topic) sourceFor(r gossipstate.Record) origin.Source {
 }
 
 func (t *topic) setPin(p pin, cause Cause) {
-	put(&t.pins.byKey, p.Entry.Key, p)
+	t.pins.active.put(p)
 	t.pins.changed = true
 	t.emit(t.state.Pin(p.Entry.Key, p.Record), cause)
 }
 
 // unpin shows the signed entries under the key of p again.
 func (t *topic) unpin(p pin, cause Cause) {
-	t.endPin(p.Entry.Key)
+	t.endPin(p)
 	t.emit(t.state.Pin(p.Entry.Key, gossipstate.Record{}), cause)
 }
 
@@ -273,72 +281,36 @@ func (t *topic) unpin(p pin, cause Cause) {
 func (t *topic) endDeleted(p pin) {
 	switch {
 	case !t.hidesOlder(p.Record):
-		t.unpinDeleted(p)
+		p.deleted, t.pins.changed = true, true // the store may still have p or an older value
+		t.unpin(p, Synced)
 	case p.Live():
 		p.Record, p.kind, p.since = t.tombstoneOf(p.Record), orphaned, t.now
 		t.setPin(p, Synced)
 	}
 }
 
-// unpinDeleted is like unpin, but leaves a tombstone in the store, which may still have p or an older value.
-func (t *topic) unpinDeleted(p pin) {
-	t.unpin(p, Synced)
-	p.Record = t.tombstoneOf(p.Record)
-	t.pins.ended[p.Entry.Key], t.pins.changed = p, true
-}
-
 // endPin removes a pin, which stays in the store until all that this node now holds is there too.
-func (t *topic) endPin(key string) {
-	p := t.pins.byKey[key]
-	if p.Live() && t.access != nil {
+func (t *topic) endPin(p pin) {
+	if p.hasValue() && t.access != nil {
 		t.copies.Remember(p.Record, t.now)
 	}
-	put(&t.pins.ended, key, p)
+	t.pins.active.remove(p.Entry.Key)
+	t.pins.ended.put(p)
 	t.pins.endedAt = t.now
-	if delete(t.pins.byKey, key); len(t.pins.byKey) == 0 {
-		t.pins.byKey = nil
-	}
-}
-
-// sortedPins yields the pins in the order of their keys, without copying them all. The caller may change or end them meanwhile.
-func (t *topic) sortedPins() iter.Seq[pin] {
-	return func(yield func(pin) bool) {
-		for _, key := range slices.Sorted(maps.Keys(t.pins.byKey)) {
-			if p, pinned := t.pins.byKey[key]; pinned && !yield(p) {
-				return
-			}
-		}
-	}
-}
-
-// pinsWhere returns the pins that satisfy ok, sorted by key.
-func (t *topic) pinsWhere(ok func(pin) bool) []pin {
-	var keys []string
-	for key, p := range t.pins.byKey {
-		if ok(p) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	found := make([]pin, len(keys))
-	for i, key := range keys {
-		found[i] = t.pins.byKey[key]
-	}
-	return found
 }
 
 // checkPins ends the pins that have a successor, and the pinned values that are no longer valid.
 func (t *topic) checkPins() {
-	awaitsBatch := len(t.pins.ended)+len(t.reviews.closed) > 0
+	awaitsBatch := t.pins.ended.len()+len(t.reviews.closed) > 0
 	if awaitsBatch && t.pins.endedAt.Before(t.node.Stored()) {
-		t.mustSave = t.mustSave || len(t.pins.ended) > 0 // the next commit may drop the tombstones that hide them
-		t.pins.ended, t.reviews.closed = nil, nil
+		t.mustSave = t.mustSave || t.pins.ended.len() > 0 // the next commit may drop the tombstones that hide them
+		t.pins.ended, t.reviews.closed = pinSet{}, nil
 		t.pins.changed = true
 	}
-	if len(t.pins.byKey) == 0 {
+	if t.pins.active.len() == 0 {
 		return
 	}
-	for p := range t.sortedPins() {
+	for p := range t.pins.active.sorted() {
 		switch {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
@@ -353,21 +325,24 @@ func (t *topic) checkPins() {
 	t.limitPins()
 }
 
-// limitPins ends the oldest replaced pins if they take twice the memory budget. That needs several snapshots without a
-// review, as on a node whose memory is full. Such a node is not current.
+// PinFootprint returns what the pins of a topic count against the memory budget, in bytes.
+func (e *Engine) PinFootprint(name string) int {
+	t := e.topics[name]
+	return t.pins.active.footprint + t.pins.ended.footprint
+}
+
+// limitPins ends the oldest replaced pins if the topic takes twice the memory budget, as much as during a transfer. That needs
+// several snapshots without a review, as on a node whose memory is full. Such a node is not current.
 func (t *topic) limitPins() {
-	room := 2 * int64(t.node.Space(t.name).Budget)
-	var used int64
-	for _, p := range t.pins.byKey {
-		used += p.footprint()
-	}
-	if used <= room {
+	budget := int64(t.node.Space(t.name).Budget)
+	room := max(budget, 2*budget-int64(t.state.Footprint()))
+	if int64(t.pins.active.footprint) <= room {
 		return
 	}
-	all := t.pinsWhere(func(p pin) bool { return p.kind == replaced })
+	all := t.pins.active.where(func(p pin) bool { return p.kind == replaced })
 	slices.SortStableFunc(all, func(a, b pin) int { return b.since.Compare(a.since) })
 	for _, p := range all {
-		if room -= p.footprint(); room < 0 && p.since.Before(all[0].since) {
+		if room -= int64(footprintOf(p.Entry)); room < 0 && p.since.Before(all[0].since) {
 			t.endDeleted(p)
 		}
 	}

@@ -84,20 +84,63 @@ func (a *authority) pinMany(count int) {
 	a.Ready()
 }
 
-func TestManyPinsAreStoredWhole(t *testing.T) {
+// records is a store of local records.
+type records map[string][]byte
+
+func (r records) read(name string) ([]byte, error) { return r[name], nil }
+
+func (r records) write(name string, value []byte) error {
+	if r[name] = value; len(value) == 0 {
+		delete(r, name)
+	}
+	return nil
+}
+
+// restart returns the main topic of a new process on the store r.
+func (r records) restart(t *testing.T) *topic {
 	a := newAuthority(t)
-	a.pinMany(3*maxGroup + 1)
+	require.NoError(t, a.Load("main", r.read, a.clock))
+	return a.topics["main"]
+}
+
+// manyPins is enough for two parts.
+const manyPins = 11000
+
+func TestManyPinsAreStoredWholeInParts(t *testing.T) {
+	a, store := newAuthority(t), records{}
+	a.pinMany(manyPins)
 	main := a.topics["main"]
-	want := maps.Clone(main.pins.byKey)
-	main.endPin("key/00001")
+	want := slices.Collect(main.pins.active.sorted())
+	main.endPin(want[1])
 	main.openGap(newSigner(1).id, 7)
 
-	record, err := main.encodePins()
-	require.NoError(t, err)
-	restarted := newAuthority(t).topics["main"]
-	require.NoError(t, restarted.decodePins(record))
-	require.Equal(t, want, restarted.pins.byKey)
+	require.NoError(t, main.savePins(store.write))
+	require.Len(t, store, 3)
+	restarted := store.restart(t)
+	require.Equal(t, want, slices.Collect(restarted.pins.active.sorted()))
 	require.Equal(t, main.reviews.gaps, restarted.reviews.gaps)
+
+	withoutParts := records{"pins/main": store["pins/main"]}
+	require.Equal(t, main.orphans(), withoutParts.restart(t).orphans(), "release 0.5 must find all orphans")
+}
+
+func TestAnInterruptedSaveLeavesTheOldPinsOrTheNew(t *testing.T) {
+	a, store := newAuthority(t), records{}
+	a.pinMany(manyPins)
+	main := a.topics["main"]
+	require.NoError(t, main.savePins(store.write))
+	a.pinMany(manyPins + 5000)
+
+	require.NoError(t, main.savePins(func(name string, value []byte) error {
+		crashed := maps.Clone(store)
+		restarted := crashed.restart(t)
+		require.Contains(t, []int{manyPins, manyPins + 5000}, restarted.pins.active.len())
+		restarted.pins.active, restarted.pins.changed = pinSet{}, true
+		require.NoError(t, restarted.savePins(crashed.write))
+		require.Empty(t, crashed, "no part is left behind")
+		return store.write(name, value)
+	}))
+	require.Equal(t, manyPins+5000, store.restart(t).pins.active.len())
 }
 
 func TestEndingManyPinsReportsEachDeleteOnceInFewChanges(t *testing.T) {
@@ -105,9 +148,9 @@ func TestEndingManyPinsReportsEachDeleteOnceInFewChanges(t *testing.T) {
 	a := newAuthority(t)
 	a.pinMany(count)
 	main := a.topics["main"]
-	want := slices.Sorted(maps.Keys(main.pins.byKey))
+	want := slices.Sorted(maps.Keys(main.pins.active.packed))
 
-	for p := range main.sortedPins() {
+	for p := range main.pins.active.sorted() {
 		main.endDeleted(p)
 	}
 	changes := a.Ready().Changes

@@ -3,13 +3,9 @@ package lifetime
 // This file holds what an Engine stores for each topic, apart from the copies.
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -28,43 +24,6 @@ const (
 	clockRecord      = "clock/"
 )
 
-// storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
-// that a write rule hides kind 2.
-type storedPins struct {
-	Groups []storedGroup `json:"groups,omitzero"`
-	Gaps   []byte        `json:"gaps"` // rows, as in a report
-
-	OldDisk []byte `json:"old_disk,omitzero"` // only release 0.5 uses it
-
-	// Only release 0.4 writes these. The handovers that it had yet to publish become marks.
-	Handovers   []storedHandover `json:"handovers,omitzero"`
-	InTouchFrom wire.Version     `json:"in_touch_from,omitzero"`
-}
-
-type storedHandover struct {
-	Value     []byte `json:"value"`
-	Inherited bool   `json:"inherited"`
-}
-
-// maxGroup bounds the pins in one storedGroup, and so the memory for encoding it.
-const maxGroup = 1024
-
-type storedGroup struct {
-	Kind    pinKind  `json:"kind"`
-	Entries [][]byte `json:"entries"`        // each an owner, followed by the entry in its wire encoding
-	Sources []byte   `json:"sources"`        // a row for each entry
-	Ended   bool     `json:"ended,omitzero"` // see pins.ended
-
-	// Only release 0.4 writes these. A review settles its pins without them.
-	Source []byte   `json:"source,omitzero"`
-	Sender [32]byte `json:"sender,omitzero"`
-}
-
-type storedSource struct {
-	origin.Source
-	Unnamed bool
-}
-
 type storedExtra struct {
 	Write  writeID
 	Source origin.Source
@@ -82,7 +41,6 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	}
 	t.pins.off = false
 	unverified, errUnverified := read(unverifiedRecord + name)
-	pinned, errPinned := read(pinsRecord + name)
 	received, errReceived := read(receiptsRecord + name)
 	if damaged := t.receipts.changed; !damaged {
 		t.decodeReceipts(received)
@@ -92,7 +50,7 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	clock, errClock := read(clockRecord + name)
 	t.droppedClock.value, _ = binary.Uvarint(clock)
 	t.state.RaiseDroppedClock(wire.Clock(t.droppedClock.value))
-	err := errors.Join(errUnverified, errPinned, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.decodePins(pinned))
+	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
 	if e.cfg.Trusted {
 		t.noteLastWrites()
 		t.resumeDisputes()
@@ -104,7 +62,7 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 // loadOwn finds the stored entries of this node that wait for a change to settle.
 func (t *topic) loadOwn() {
 	own := t.state.Contested(t.cfg.Self)
-	for key := range t.pins.byKey {
+	for key := range t.pins.active.packed {
 		own = append(own, t.state.GetOwned(t.cfg.Self, key))
 	}
 	for _, r := range own {
@@ -138,7 +96,7 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 		err = errors.Join(err,
 			save(clockRecord+t.name, &t.droppedClock.changed, func() ([]byte, error) { return t.droppedClock.encode(), nil }),
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
-			save(pinsRecord+t.name, &t.pins.changed, t.encodePins))
+			t.savePins(write))
 		if t.receipts.changed {
 			writeAfter(receiptsRecord+t.name, t.encodeReceipts())
 			t.receipts.changed = false
@@ -206,9 +164,9 @@ func (t *topic) protect(key string) {
 	if shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
 		return // the gap is stored instead
 	}
-	if _, pinned := t.pins.byKey[key]; !pinned {
+	if _, pinned := t.pins.active.lookup(key); !pinned {
 		d, _, _ := t.state.Digest(shown.Owner)
-		put(&t.pins.ended, key, t.newPin(shown, orphaned, &d))
+		t.pins.ended.put(t.newPin(shown, orphaned, &d))
 		t.pins.endedAt = t.now
 	}
 }
@@ -237,122 +195,6 @@ func (m *storedMaximum) encode() []byte {
 		return nil
 	}
 	return binary.AppendUvarint(nil, m.value)
-}
-
-// encodePins returns the topic's storedPins as JSON. It encodes one small group at a time into a buffer of about the final
-// size, because a mass delete can leave as many pins as there were keys.
-func (t *topic) encodePins() ([]byte, error) {
-	gaps := map[wire.ID]wire.Version{}
-	maps.Copy(gaps, t.reviews.closed)
-	maps.Copy(gaps, t.reviews.gaps)
-	if len(t.pins.byKey)+len(t.pins.ended)+len(gaps) == 0 {
-		return nil, nil
-	}
-	stored := storedPins{Gaps: appendRows(nil, positionsOf(gaps))}
-	fields, err := json.Marshal(stored)
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, 0, len(fields)+encodedSize(t.pins.byKey)+encodedSize(t.pins.ended))
-	b = append(b, bytes.TrimSuffix(fields, []byte("}"))...)
-	b = append(b, `,"groups":[`...)
-	for group := range t.storedGroups() {
-		encoded, err := json.Marshal(group)
-		if err != nil {
-			return nil, err
-		}
-		b = append(append(b, encoded...), ',')
-	}
-	return append(bytes.TrimSuffix(b, []byte(",")), "]}"...), nil
-}
-
-// encodedSize estimates from above how many bytes the pins take in the record.
-func encodedSize(byKey map[string]pin) (size int) {
-	const besideEntry = 128 // the owner, the source, the entry's numbers and JSON's punctuation
-	for _, p := range byKey {
-		size += base64.StdEncoding.EncodedLen(besideEntry + p.Entry.Size())
-	}
-	return size
-}
-
-// storedGroups yields the pins, and then the ended pins of the other keys.
-func (t *topic) storedGroups() iter.Seq[storedGroup] {
-	ended := slices.DeleteFunc(slices.Sorted(maps.Keys(t.pins.ended)), func(key string) bool {
-		_, pinned := t.pins.byKey[key]
-		return pinned
-	})
-	return func(yield func(storedGroup) bool) {
-		if yieldGroups(t.pins.byKey, slices.Sorted(maps.Keys(t.pins.byKey)), false, yield) {
-			yieldGroups(t.pins.ended, ended, true, yield)
-		}
-	}
-}
-
-func yieldGroups(byKey map[string]pin, keys []string, ended bool, yield func(storedGroup) bool) (more bool) {
-	for _, kind := range []pinKind{replaced, orphaned} {
-		for chunk := range slices.Chunk(keys, maxGroup) {
-			group := storedGroup{Kind: kind, Ended: ended}
-			var sources []storedSource
-			for _, key := range chunk {
-				if p := byKey[key]; p.kind == kind {
-					group.Entries = append(group.Entries, wire.AppendEntry(p.Owner[:], p.Entry))
-					sources = append(sources, storedSource{p.source, p.unnamed})
-				}
-			}
-			group.Sources = appendRows(nil, sources)
-			if len(sources) > 0 && !yield(group) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-func (t *topic) decodePins(b []byte) error {
-	if len(b) == 0 {
-		return nil
-	}
-	var stored storedPins
-	if err := json.Unmarshal(b, &stored); err != nil {
-		return err
-	}
-	for _, handover := range stored.Handovers {
-		for _, m := range handoverMarks([][]byte{handover.Value}) {
-			t.receipts.add(m)
-		}
-	}
-	var gaps []position
-	_ = takeRows(&stored.Gaps, &gaps, 2*wire.MaxOwners) // a record of release 0.4 has none
-	for _, gap := range gaps {
-		t.openGap(gap.Owner, gap.Version)
-	}
-	for _, g := range stored.Groups {
-		var sources []storedSource
-		_ = takeRows(&g.Sources, &sources, uint32(len(g.Entries)))
-		for i, encoded := range g.Entries {
-			p := pin{kind: min(g.Kind, orphaned), since: t.now}
-			entry, err := wire.UnmarshalEntry(encoded[copy(p.Owner[:], encoded):])
-			if err != nil {
-				return err
-			}
-			if p.Entry = &entry; i < len(sources) {
-				p.source, p.unnamed = sources[i].Source, sources[i].Unnamed
-			}
-			if g.Ended && !p.Live() && t.showsNewerWrite(p.Record) {
-				t.pins.changed = true
-				continue // the key has been created again
-			}
-			put(&t.pins.byKey, entry.Key, p)
-			t.state.Pin(entry.Key, p.Record)
-		}
-	}
-	t.hurryReview()
-	return nil
-}
-
-func (t *topic) showsNewerWrite(r gossipstate.Record) bool {
-	shown := t.state.Get(r.Entry.Key)
-	return shown.Entry != nil && writeOf(shown).Ending() != origin.Freed && isNewer(shown, r)
 }
 
 func (t *topic) encodeReceipts() []byte {

@@ -73,7 +73,7 @@ func (t *topic) hurryReview() { t.reviews.urgentSince, t.reviews.nextSync = t.no
 // Stale reports whether this node shows values on a topic that may have been replaced while it was behind.
 func (e *Engine) Stale(name string) bool {
 	t := e.topics[name]
-	for _, p := range t.pins.byKey {
+	for p := range t.pins.active.all() {
 		mayBeDeleted := p.kind == replaced && p.Live() && len(t.reviews.gaps) > 0
 		if mayBeDeleted || len(p.dispute.judges) > 0 {
 			return true
@@ -83,7 +83,7 @@ func (e *Engine) Stale(name string) bool {
 }
 
 func (t *topic) needsReview() bool {
-	return len(t.reviews.gaps)+len(t.pins.byKey)+len(t.refused)+len(t.objected) > 0
+	return len(t.reviews.gaps)+t.pins.active.len()+len(t.refused)+len(t.objected) > 0
 }
 
 // requestReview asks for syncs while a review is urgent: with any holder, and with the peers that must hear an objection.
@@ -100,8 +100,8 @@ func (t *topic) requestReview() {
 	for owner, c := range t.refused {
 		peers = append(peers, owner, c.from)
 	}
-	for _, p := range t.pins.byKey {
-		peers = append(peers, p.dispute.judges...)
+	for _, d := range t.pins.active.disputes {
+		peers = append(peers, d.judges...)
 	}
 	slices.SortFunc(peers, wire.ID.Compare)
 	for _, peer := range slices.Compact(peers) {
@@ -336,7 +336,7 @@ func (t *topic) inheritMarks(peer wire.ID, r *Report) {
 			own.addUndecided(id)
 		}
 	}
-	for key := range t.pins.byKey {
+	for key := range t.pins.active.packed {
 		t.noteShown(key)
 	}
 	own.trim()
@@ -363,7 +363,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 	}
 	var lost []string
 	hadTurn := t.writersHadTurn()
-	for p := range t.sortedPins() {
+	for p := range t.pins.active.sorted() {
 		key, id := p.Entry.Key, idOf(p.Record)
 		orphan, pinnedThere := theirs.orphans[id.Key]
 		_, heldHere := t.state.Item(p.Owner)

@@ -33,7 +33,7 @@ func (t *topic) noteYielded(shown, winner gossipstate.Record) {
 // no value that this node has given up undecided.
 func (t *topic) StoredClock(key string) wire.Clock {
 	clock := t.own.dropped[key].clock
-	if p, stored := t.pins.ended[key]; stored {
+	if p, stored := t.pins.ended.lookup(key); stored {
 		clock = max(clock, p.Entry.Clock)
 	}
 	return max(clock, t.receipts.undecidedClock(key))

@@ -56,7 +56,9 @@ schemas.update = {
 }
 schemas.hello = {
   1: ['salt', 'bytes'],
-  2: ['topics', { 1: ['topic', 'bytes'], 2: ['owners', 'uint64'], 3: ['fingerprint', 'fixed64'], 4: ['contact', 'uint32'] }, 64],
+  2: ['topics', {
+    1: ['topic', 'bytes'], 2: ['owners', 'uint64'], 3: ['fingerprint', 'fixed64'], 4: ['contact', 'uint32'], 6: ['droppedClock', 'uint64'],
+  }, 64],
   3: ['forgotten', { 1: ['generation', 'fixed64'], 2: ['version', 'uint64'] }],
   4: ['paced', 'bool'],
 }

@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file tests that the version of a key never starts again, and that the strict checks notice a lower version.
+
+func TestVersionOfTheLastWrite(t *testing.T) {
+	// The tombstone of a has version 4, and those that displace it version 2.
+	const dropped = "write n1 +old +a; write n1 +a; write n1 +a; write n1 -a; churn n1 31;"
+	for name, c := range map[string]struct {
+		history string
+		want    wire.Clock
+	}{
+		"nothing dropped":        {"nodes: 3; write n1 +a; write n1 -a; write n1 +b", 1},
+		"only a retirement":      {"nodes: 3; authority: true; write n1 +a; wait 3s; retire n1; wait 20s; write n0 +b", 1},
+		"created again":          {"nodes: 3;" + dropped + "write n1 +a", 5},
+		"overwritten":            {"nodes: 3;" + dropped + "write n1 +old", 2},
+		"alone after a crash":    {"nodes: 3; partition n1;" + dropped + "power-cut n1; start n1; wait 10s; write n1 +a", 5},
+		"on a node that was off": {"nodes: 20; power-cut n2;" + dropped + "start n2; wait 10s; write n2 +a", 5},
+		"on a new node":          {"nodes: 3;" + dropped + "wait 20s; replace n1 n3; wait 10s; write n3 +a", 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := shortHistory(t, "quota: 32;"+c.history)
+			r := startRun(h.historySetup, nil)
+			for _, o := range h.operations {
+				r.do(o)
+			}
+			require.Nil(t, r.s.violation)
+			require.Equal(t, h.operations, r.applied.operations)
+			writes := r.writes[h.operations[len(h.operations)-1].changes[0].key]
+			require.Equal(t, c.want, writes[len(writes)-1].clock)
+		})
+	}
+}
+
+func TestStrictChecksExcuseOnlyALateWrite(t *testing.T) {
+	const concurrent = "nodes: 3; strict: true; quota: 32; partition n2; write n2 +a; write n1 +a; write n1 -a;"
+	for rest, want := range map[string]excuseCounts{
+		"settle":              {"": 3},
+		"churn n1 32; settle": {"": 2, deleteForgotten: 1},
+	} {
+		result := replayPlain(shortHistory(t, concurrent+rest))
+		require.Nil(t, result.violation)
+		require.Equal(t, want, result.excuses, rest)
+	}
+	require.Equal(t, notOrdinary, replayPlain(shortHistory(t, concurrent+"restore n2")).history.fails)
+}
+
+func TestStrictChecksNoticeALowerVersion(t *testing.T) {
+	f := fleetOf(historySetup{seed: 1, nodes: 3, strict: true})
+	f.form()
+	f.set(f.machines[0], "a")
+	f.set(f.machines[1], "a")
+	f.checkHighestSettled("a", slices.MinFunc(f.writes["a"], compareVersions))
+	require.Equal(t, lowerVersionWins, f.failedKind)
+}
+
+func TestPinsCountAgainstTheBudget(t *testing.T) {
+	f := fleetOf(historySetup{seed: 1, nodes: 3, memory: smallMemory})
+	f.form()
+	writer, away := f.machines[0], f.machines[2]
+	f.load(writer, 2500, 0)
+	f.wait(spread)
+	loaded := away.proc.Footprint()
+	f.powerCut(away)
+	f.unload(writer)
+	f.wait(day / 4)
+	f.load(writer, 2500, 0) // these fit only in place of the deleted ones
+
+	f.start(away)
+	_, stale, _ := f.s.RunUntil(day/4, func() bool { return away.proc.Life.PinFootprint(Main) > 0 })
+	require.True(t, stale)
+	require.InEpsilon(t, 2*loaded, away.proc.Footprint(), 0.1)
+	f.wait(day / 4)
+	f.checkBudgets()
+	require.Nil(t, f.s.violation)
+	require.Equal(t, 2500, liveKeysOn(away.proc))
+}
