@@ -18,18 +18,19 @@ func TestVersionsContinueAfterTheTombstoneHasGone(t *testing.T) {
 				c.timeLimits = open
 				first := c.start(func(s *nodeSetup) { s.cfg.TombstoneTTL = time.Minute })
 				create := func(n *node, key string) gossipstate.Clock {
-					value, err := n.topic(t).Set(t.Context(), key, []byte("1"), SetOptions{})
+					written, err := n.topic(t).Set(t.Context(), key, []byte("1"), WriteOptions{})
 					require.NoError(t, err)
-					return value.Clock
+					return written.Value.Clock
 				}
 				for _, key := range []string{"shared", "~/owned"} {
 					require.EqualValues(t, 1, create(first, key))
-					_, err := first.topic(t).Delete(t.Context(), key)
+					_, err := first.topic(t).Delete(t.Context(), key, WriteOptions{})
 					require.NoError(t, err)
 				}
 				time.Sleep(2 * time.Minute) // the tombstones expire
 
-				newcomer := c.start(via(first))
+				newcomer := c.start()
+				c.connect(newcomer, first)
 				c.settle()
 				require.EqualValues(t, 3, create(newcomer, "shared"))
 				require.EqualValues(t, 3, create(first, "~/owned"))

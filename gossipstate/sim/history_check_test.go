@@ -132,7 +132,9 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 	c.disk[p.node] = maps.Clone(c.disk[p.node]) // a node stores its own writes at once
 	for _, w := range made {
 		c.noteReceived(p, w.key)
-		c.disk[p.node][w.key] = c.memory[p.node][w.key]
+		stored := c.memory[p.node][w.key]
+		stored.held = c.disk[p.node][w.key].held.with(w, nil) // the entries that w replaces wait for the next batch
+		c.disk[p.node][w.key] = stored
 	}
 	return made
 }

@@ -53,10 +53,14 @@ func (c *checker) noteDroppedTombstones(p *process, pending *gossipstate.Pending
 func (c *checker) noteForgottenTombstones(p *process, owner *node) {
 	for key := range c.writes {
 		r, known := c.lastSigned[ownKey{owner, key}]
-		if !known || r.Live() || isFreed(r) {
+		if !known || isFreed(r) {
 			continue
 		}
-		if c.s.now().Sub(time.UnixMilli(int64(r.Entry.Written))) > historyTombstoneTTL {
+		ended := r.Entry.Written
+		if r.Live() {
+			ended = r.Entry.Expires // an expired value is a tombstone too
+		}
+		if ended != 0 && c.s.now().Sub(time.UnixMilli(int64(ended))) > historyTombstoneTTL {
 			c.dropped[key] = append(c.dropped[key], droppedTombstone{r, c.memory[p.node][key].held})
 		}
 	}

@@ -120,9 +120,10 @@ type forgottenJSON struct {
 }
 
 type summaryJSON struct {
-	Topic       string `json:"topic"`
-	Owners      uint64 `json:"owners,string"`
-	Fingerprint uint64 `json:"fingerprint,string"`
+	Topic        string     `json:"topic"`
+	Owners       uint64     `json:"owners,string"`
+	Fingerprint  uint64     `json:"fingerprint,string"`
+	DroppedClock wire.Clock `json:"dropped_clock,string,omitzero"`
 }
 
 type itemsJSON struct {
@@ -246,7 +247,7 @@ func syncFrameOf(f *wire.SyncFrame) *syncFrameJSON {
 	if h := f.Hello; h != nil {
 		j.Hello = &helloJSON{Salt: hexOf(h.Salt[:])}
 		for _, s := range h.Topics {
-			j.Hello.Topics = append(j.Hello.Topics, summaryJSON{Topic: s.Topic, Owners: s.Owners, Fingerprint: s.Fingerprint})
+			j.Hello.Topics = append(j.Hello.Topics, summaryJSON{s.Topic, s.Owners, s.Fingerprint, s.DroppedClock})
 		}
 		if h.Forgotten != nil {
 			j.Hello.Forgotten = &forgottenJSON{Generation: uint64(h.Forgotten.Generation), Version: uint64(h.Forgotten.Version)}

@@ -189,13 +189,13 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 	if !e.cfg.Trusted {
 		return
 	}
-	pinnedValue := t.stampPins(replaced, &change.Old)
+	needsReview := t.stampPins(replaced, &change.Old)
 	t.noteReceived(owner, change)
 	if owner == e.cfg.Self && a.From == (wire.ID{}) && !a.Recovered {
 		return
 	}
 	t.noteGaps(owner, change)
-	if pinnedValue {
+	if needsReview {
 		held, _ := t.state.Item(owner)
 		t.openGap(owner, held.Version)
 	}

@@ -181,8 +181,8 @@ func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
 		return false
 	case t.hidesOlder(shown):
 		return true
-	case t.pins.keeps == nil:
-		return false // its owner has dropped it
+	case t.pins.keeps == nil: // its owner has dropped it, perhaps because it had the withdrawal of the winner
+		return winner.Live() && shown.Owner != t.cfg.Self
 	case winner.Entry != nil, t.pins.ruling:
 		return true // another holder may still have the value that it has ended
 	}
@@ -207,8 +207,8 @@ func (t *topic) pinning(keeps func(gossipstate.Record) bool, change func()) {
 func (t *topic) isHeld(p pin) bool { return slices.Contains(t.state.Writers(p.Entry.Key), p.Record) }
 
 // stampPins completes the pins that the latest change has made. former is the digest of the copy that it has replaced, if
-// any. A pinned tombstone is always to be adopted. stampPins reports whether the change has pinned a value.
-func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
+// any. It reports whether one of them waits for a review.
+func (t *topic) stampPins(kind pinKind, former *wire.Digest) (needsReview bool) {
 	for _, key := range t.pins.fresh {
 		p, pinned := t.pins.active.lookup(key)
 		if !pinned {
@@ -222,12 +222,15 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 		if p = t.newPin(p.Record, kind, &d); lostWithDisk {
 			p.kind = orphaned // see marksOfHeld
 		}
+		if kind == replaced && t.hidesOnlyNewer(p.Record) {
+			p.kind = replaced
+		}
 		t.pins.active.put(p)
-		values = values || p.Live()
+		needsReview = needsReview || p.Live() || p.kind == replaced
 		t.hurryReview()
 	}
 	t.pins.fresh = nil
-	return values
+	return needsReview
 }
 
 // lostWithDisk reports whether r is missing from its owner's current copy although the owner has never given it up.
@@ -376,6 +379,12 @@ func (t *topic) invalidate(p pin) {
 	} else {
 		t.noteRemoved(&value)
 	}
+}
+
+// hidesOnlyNewer reports whether r is a tombstone that hides only a newer value. That value may be valid, so r is not adopted. It
+// shows if a review brings no withdrawal.
+func (t *topic) hidesOnlyNewer(r gossipstate.Record) bool {
+	return !r.Live() && t.state.Latest(r.Entry.Key).Live() && !t.hidesOlder(r)
 }
 
 // hidesOlder reports whether readers could see an older value without r: now, under other write rules, or once a still

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -131,20 +130,19 @@ func (r *receipts) addUndecided(id writeID) {
 	}
 }
 
-// undecidedClock returns the highest clock among the exceptions for key, or 0.
-func (r *receipts) undecidedClock(key string) (clock wire.Clock) {
+// undecidedOf returns the exceptions for key, by rising clock.
+func (r *receipts) undecidedOf(key string) []writeID {
 	if len(r.undecided) == 0 {
-		return 0
+		return nil
 	}
 	hash := wire.KeyHash(key)
 	first := writeID{Key: binary.BigEndian.Uint64(hash[:])}
-	i, _ := slices.BinarySearchFunc(r.undecided, first, writeID.compare)
-	for ; i < len(r.undecided) && r.undecided[i].Key == first.Key; i++ {
-		if c := r.undecided[i].Clock; c < math.MaxInt64 { // a peer's report must not exhaust the clock
-			clock = wire.Clock(c)
-		}
+	start, _ := slices.BinarySearchFunc(r.undecided, first, writeID.compare)
+	end := start
+	for end < len(r.undecided) && r.undecided[end].Key == first.Key {
+		end++
 	}
-	return clock
+	return r.undecided[start:end]
 }
 
 // decide removes the exceptions for shown, and for the older writes that it beats.

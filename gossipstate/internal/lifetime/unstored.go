@@ -5,6 +5,7 @@ package lifetime
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -36,7 +37,12 @@ func (t *topic) StoredClock(key string) wire.Clock {
 	if p, stored := t.pins.ended.lookup(key); stored {
 		clock = max(clock, p.Entry.Clock)
 	}
-	return max(clock, t.receipts.undecidedClock(key))
+	for _, id := range t.receipts.undecidedOf(key) {
+		if id.Clock < math.MaxInt64 { // a peer's report must not exhaust the clock
+			clock = max(clock, wire.Clock(id.Clock))
+		}
+	}
+	return clock
 }
 
 // noteLastWrites follows a start. The store may lack what the last writes of this node have replaced, and so the evidence that
