@@ -258,7 +258,7 @@ func TestADefaultThatWasWrittenOutOfTouchLosesToLaterUpdates(t *testing.T) {
 	f.settle()
 	require.Nil(t, f.s.violation)
 	require.Equal(t, n[0].id, f.s.State(2).Get("a").Author())
-	require.EqualValues(t, 2, f.s.State(2).Get("a").Entry.Clock)
+	require.EqualValues(t, 4, f.s.State(2).Get("a").Entry.Clock, "two writes above the dropped tombstones")
 }
 
 func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *testing.T) {
