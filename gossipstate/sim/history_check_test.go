@@ -301,7 +301,7 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 	for _, gone := range ready.Gone {
 		c.note("", "  n%d drops n%d", p.node.index, c.s.byID[gone.Owner].index)
 		c.lastDrop[p.node] = c.s.Now()
-		c.noteForgottenTombstones(p, c.s.byID[gone.Owner])
+		c.noteForgottenTombstones(p)
 	}
 	for _, o := range ready.Overrides {
 		for _, key := range o.Keys {

@@ -6,7 +6,6 @@ package sim
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
@@ -49,19 +48,19 @@ func (c *checker) noteDroppedTombstones(p *process, pending *gossipstate.Pending
 	}
 }
 
-// noteForgottenTombstones records the tombstones that p drops with a forgotten owner, if their time to live has ended.
-func (c *checker) noteForgottenTombstones(p *process, owner *node) {
-	for key := range c.writes {
-		r, known := c.lastSigned[ownKey{owner, key}]
-		if !known || isFreed(r) {
+// noteForgottenTombstones records the tombstones that p has dropped with a forgotten owner, after their time to live.
+func (c *checker) noteForgottenTombstones(p *process) {
+	for _, w := range c.allWrites() {
+		held, ended := c.memory[p.node][w.key].held, w.expires // an expired value is a tombstone too
+		if w.isDelete() {
+			ended = w.at
+		}
+		if !held[w] || ended == 0 || c.s.Now()-ended <= historyTombstoneTTL {
 			continue
 		}
-		ended := r.Entry.Written
-		if r.Live() {
-			ended = r.Entry.Expires // an expired value is a tombstone too
-		}
-		if ended != 0 && c.s.now().Sub(time.UnixMilli(int64(ended))) > historyTombstoneTTL {
-			c.dropped[key] = append(c.dropped[key], droppedTombstone{r, c.memory[p.node][key].held})
+		if left := mainStateOf(p).Get(w.key); left.Entry == nil || isFreed(left) || ranksBelow(left, w) {
+			tombstone := gossipstate.Record{Owner: w.node.id, Entry: &gossipstate.Entry{Clock: w.clock, Tombstone: true}}
+			c.dropped[w.key] = append(c.dropped[w.key], droppedTombstone{tombstone, held})
 		}
 	}
 }
