@@ -208,10 +208,20 @@ func (e *Engine) forgetUnheard() {
 				t.drop(d.Owner, Silent, keepAll)
 			}
 		}
-		if e.holdersHaveReleased(&d, heard) || (e.now.Sub(heard) > 2*chain && len(claims) == 0) {
+		timedOut := e.now.Sub(heard) > 2*chain && len(claims) == 0 && !e.mayHaveBeenOffTogether(d.Owner, heard)
+		if timedOut || e.holdersHaveReleased(&d, heard) {
 			e.forget(d.Owner, e.now, Silent)
 		}
 	}
+}
+
+// mayHaveBeenOffTogether reports whether a writer of shared keys was silent only while this node was down. The members keep its
+// copy after an outage of the whole network.
+func (e *Engine) mayHaveBeenOffTogether(owner wire.ID, heard time.Time) bool {
+	if !e.cfg.Trusted || e.downtime.Uptime(heard, e.now) > e.cfg.ForgetAfter {
+		return false
+	}
+	return slices.ContainsFunc(e.sorted, func(t *topic) bool { return t.state.HasShared(owner) })
 }
 
 // holdersHaveReleased reports whether the members with which a follower syncs have forgotten the owner of d.
