@@ -18,6 +18,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
@@ -283,7 +284,7 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 		}
 		r.gate.peerVersions(stream.Conn()).Store(&theirs)
 		if _, err := s.Receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
-			return session.ErrUnexpectedFrame
+			return syncer.ErrUnexpectedFrame
 		}
 		return nil
 	}); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -195,7 +196,7 @@ func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *di
 	}
 	var failed error
 	_, err := r.openSession(ctx, syncRequest{peer: p, protocol: id}, func(ctx context.Context, s *session.Session) error {
-		for opened, sent := time.Now(), 0; sent+wire.MaxTopics < session.MaxRequests && time.Since(opened) < digestStreamAge; {
+		for opened, sent := time.Now(), 0; sent+wire.MaxTopics < syncer.MaxRequests && time.Since(opened) < digestStreamAge; {
 			batch := d.nextBatch(ctx, st, linger)
 			if len(batch) == 0 {
 				break

@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
@@ -118,7 +119,7 @@ func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 	defer f.Release()
 	request, size, err := session.ReadRequest(f)
 	if err != nil || request.Hello == nil {
-		return cmp.Or(err, session.ErrUnexpectedFrame)
+		return cmp.Or(err, syncer.ErrUnexpectedFrame)
 	}
 	greeting, err := r.greet(ctx, stream.Conn(), request.Hello)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -187,7 +187,7 @@ func TestRepeatedQueriesStayWithinTheSyncRate(t *testing.T) {
 		a := c.start()
 		b := c.spokes(a, 1)[0]
 		began := time.Now()
-		for range 3 * session.MaxRequests {
+		for range 3 * syncer.MaxRequests {
 			answers, err := a.topic(t).Ask(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, answers[0].Err)

@@ -16,8 +16,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -166,7 +166,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 		}},
 		"lists of hashes without end": {"too_large", func(p *rawPeer, n *node) *rawStream {
 			s := p.greeted(n)
-			for range session.MaxRequests + 1 {
+			for range syncer.MaxRequests + 1 {
 				s.send(&wire.SyncFrame{Ask: &wire.SyncAsk{Topic: "main"}})
 			}
 			return s
@@ -235,7 +235,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 		}},
 		"requests without end": {"too_large", func(p *rawPeer, n *node) *rawStream {
 			s := p.greeted(n)
-			for range session.MaxRequests + 1 {
+			for range syncer.MaxRequests + 1 {
 				s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: "main"}})
 			}
 			return s

@@ -15,8 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -346,7 +346,7 @@ func TestListsOfHashesInPlaceOfCellsAreBounded(t *testing.T) {
 		for range 300 {
 			newAuthor(t).plant(t, s.n)
 		}
-		for range session.MaxRequests - 1 {
+		for range syncer.MaxRequests - 1 {
 			stream.send(ask)
 			require.NotNil(t, stream.receive().Hashes)
 		}

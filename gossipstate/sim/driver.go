@@ -18,7 +18,7 @@ import (
 
 // This file connects the holder of a process to the simulated clock, network and disk, and to the checks.
 
-// driver implements holder.Env, holder.Driver and holder.Tracer.
+// driver implements holder.Env, holder.Driver, holder.Tracer and syncer.Topics.
 type driver struct{ p *process }
 
 // watcher sees what the readers and the operator of each node would see. The checker of histories is one.
@@ -63,6 +63,9 @@ func (d driver) Connected(peer wire.ID) bool  { return d.p.linkTo(peer) != nil }
 func (d driver) HasPeers() bool               { return len(d.p.Peers) > 0 }
 func (d driver) ExpectsPeers(empty bool) bool { return empty && !d.p.node.isFounder() }
 func (driver) Unreachable(string) []wire.ID   { return nil }
+
+func (d driver) Topics() []string          { return d.p.node.topics() }
+func (d driver) HasLeft(topic string) bool { return topic == Main && d.p.node.lacksMain }
 
 func (d driver) readClock() wallclock.Reading {
 	return wallclock.Reading{Wall: d.Wall(d.Now()), Uptime: d.p.s.clock - d.p.began}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -57,8 +58,7 @@ func (p *process) dueSyncs() {
 
 // runSync runs one sync with l. The first one that succeeds lets the node publish itself.
 func (p *process) runSync(l *link) {
-	all := p.node.topics()
-	p.openSession(l, all, func(s *session) { s.syncTopics(all, s.succeed) }, func(s *holder.Sync, ok bool) {
+	p.openSession(l, p.node.topics(), func(s *session) { s.syncAll(s.succeed) }, func(s *holder.Sync, ok bool) {
 		switch {
 		case !ok:
 			p.node.SyncsFailed++
@@ -98,7 +98,8 @@ func (p *process) pull(from wire.ID, topic string, wants []wire.Want, done func(
 		done(policy.SessionResult{})
 		return
 	}
-	p.openSession(l, nil, func(s *session) { s.pull(topic, wants, s.succeed) }, func(s *holder.Sync, ok bool) { done(s.Result(ok)) })
+	run := func(s *session) { s.run(syncer.Pull(s.Sync, topic, wants), s.succeed) }
+	p.openSession(l, nil, run, func(s *holder.Sync, ok bool) { done(s.Result(ok)) })
 }
 
 // dropIdleSketches frees sketches that a replica would keep. Among thousands of nodes they would take most of the memory.

@@ -9,6 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -140,9 +141,10 @@ func (s *Sim) Leave(node int) {
 // tellLeaving syncs with a peer, and asks whether that holds this node's last version on members.
 func (p *process) tellLeaving(l *link, last wire.Version) {
 	p.openSession(l, p.node.topics(), func(s *session) {
-		s.syncTopics(p.node.topics(), func() {
-			s.expect = func(f *wire.SyncFrame) { s.finish(len(f.Items.Items) == 1 && f.Items.Items[0].Version >= last) }
+		s.syncAll(func() {
 			s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: p.Self}}, Digests: true}})
+			m := syncer.ReceiveItems(wire.Members)
+			s.run(m, func() { s.finish(len(m.Items.Items) == 1 && m.Items.Items[0].Version >= last) })
 		})
 	}, p.told)
 }

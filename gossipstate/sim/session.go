@@ -7,10 +7,11 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file moves the frames of a sync stream. holder.Sync decides what they say, and shows their order.
+// This file moves the frames of a sync stream. Package syncer decides their order.
 
 // session is one end of a sync stream.
 type session struct {
@@ -20,8 +21,9 @@ type session struct {
 	stream *stream
 	heard  time.Time // when its last frame came
 
-	expect func(*wire.SyncFrame) // handles the next frame
-	done   func(ok bool)         // runs once, at the end
+	machine *syncer.Machine // the exchange in progress
+	then    func()          // follows its end
+	done    func(ok bool)   // runs once, at the end
 }
 
 func (p *process) newSession(l *link) *session {
@@ -37,11 +39,7 @@ func (p *process) openSession(l *link, topics []string, run func(*session), done
 	s.done = func(ok bool) { done(s.Sync, ok) }
 	s.stream = l.open(s, (*process).serveSync)
 	p.node.Syncs++
-	s.expect = func(f *wire.SyncFrame) {
-		s.TakeHello(f.Hello)
-		run(s)
-	}
-	s.send(&wire.SyncFrame{Hello: s.Hello(topics)})
+	s.run(syncer.Greet(s.Sync, s.Hello(topics)), func() { run(s) })
 }
 
 // serveSync accepts an inbound stream. It returns nil if the stream is refused.
@@ -52,15 +50,13 @@ func (p *process) serveSync(st *stream) receiver {
 		return nil
 	}
 	s := p.newSession(l)
-	s.stream, s.expect = st, s.answer
-	s.done = func(ok bool) {
-		if ok {
-			s.Served()
-		}
+	s.stream = st
+	s.done = func(bool) {
 		if p.Syncs.ServeDone(l.Peer, false) {
 			p.s.after(0, p, p.dueSyncs)
 		}
 	}
+	s.run(syncer.AnswerHello(s.Sync), func() { s.run(syncer.Serve(s.Sync, driver{p}, false), func() {}) })
 	return s
 }
 
@@ -82,7 +78,16 @@ func (s *session) receive(frame any) {
 		f.flow.Last = s.heard
 		s.failed(s.Flowed(f.topic, false, f.flow))
 	case *wire.SyncFrame:
-		s.expect(f)
+		switch {
+		case s.failed(s.machine.Receive(f)):
+		case f.Update != nil && !s.p.takeUpdate(s.Sync, s.link.peer, f.Update):
+			s.finish(false)
+		case f.Done:
+			s.FlowEnded()
+			s.advance()
+		default:
+			s.advance()
+		}
 	}
 }
 
@@ -105,10 +110,11 @@ func (s *session) ended(clean bool) {
 	if !s.isOpen() {
 		return
 	}
-	s.p.sessions = slices.DeleteFunc(s.p.sessions, func(other *session) bool { return other == s })
-	for _, topic := range s.p.node.topics() {
-		s.Release(topic)
+	if clean && s.machine.Closed() {
+		s.advance()
 	}
+	s.p.sessions = slices.DeleteFunc(s.p.sessions, func(other *session) bool { return other == s })
+	s.machine.Release()
 	if !clean && s.Sent > 0 {
 		s.ForgetSent()
 	}
@@ -120,7 +126,7 @@ func (s *session) ended(clean bool) {
 
 // failed reports whether err is not nil. A fault ends the run, because no simulated node violates the protocol.
 func (s *session) failed(err error) bool {
-	if errors.Is(err, holder.ErrFetching) {
+	if errors.Is(err, holder.ErrFetching) || errors.Is(err, holder.ErrTopicLeft) {
 		s.finish(false)
 	} else if err != nil {
 		s.p.s.fail("node %d cannot go on syncing with node %d: %v", s.p.node.index, s.link.peer.index, err)
@@ -142,112 +148,42 @@ func (p *process) timeouts(now time.Time) {
 	}
 }
 
-// syncTopics reconciles each of topics in turn, and then calls then.
-func (s *session) syncTopics(topics []string, then func()) {
-	if !s.isOpen() {
-		return
-	}
-	if len(topics) == 0 {
-		if !s.link.peer.follows || s.p.node.follows { // see "Syncs" in the package documentation
-			s.Witnessed()
-		}
-		then()
-		return
-	}
-	topic := topics[0]
-	unlessTruncated := func(next func()) func() {
-		return func() {
-			if s.Truncated {
-				then()
-			} else {
-				next()
-			}
-		}
-	}
-	finish := unlessTruncated(func() { s.review(topic, unlessTruncated(func() { s.syncTopics(topics[1:], then) })) })
-	if equal, err := s.Agrees(topic); s.failed(err) || equal {
-		finish()
-		return
-	}
-	wants, named := s.NamedWants(topic)
-	s.pull(topic, wants, unlessTruncated(func() {
-		if c, err := s.Compare(topic, named); !s.failed(err) {
-			s.exchange(c, finish)
-		}
-	}))
+// run begins an exchange, and calls then at its end.
+func (s *session) run(m *syncer.Machine, then func()) {
+	s.machine, s.then = m, then
+	s.advance()
 }
 
-// review runs a review if the topic needs one, and then calls then.
-func (s *session) review(topic string, then func()) {
-	request := s.TopicDone(topic)
-	if request == nil {
-		then()
-		return
-	}
-	s.expect = func(f *wire.SyncFrame) {
-		if more, err := s.TakeReport(topic, f); !s.failed(err) && !more {
-			s.pull(topic, s.ReviewWants(topic), func() {
-				s.EndReview(topic)
-				then()
-			})
+// advance takes the steps of the exchange, until it waits for the network or has ended.
+func (s *session) advance() {
+	for s.isOpen() {
+		frames, step := s.machine.Next()
+		s.send(frames...)
+		var err error
+		switch step {
+		case syncer.Decide:
+			err = s.machine.Decide()
+		case syncer.Store: // no simulated node waits for confirmations
+			err = errors.ErrUnsupported
+		case syncer.SendUpdates:
+			s.sendEach(allUpdates(s.machine), &policy.Flow{Start: s.p.s.now()})
+			return
+		case syncer.Finished:
+			s.then()
+			return
+		default:
+			return
 		}
-	}
-	s.send(request...)
-}
-
-// pull requests wants, applies the answers, and then calls then.
-func (s *session) pull(topic string, wants []wire.Want, then func()) {
-	n := min(len(wants), wire.MaxFrameItems)
-	if n == 0 {
-		then()
-		return
-	}
-	s.expectUpdates(func([]wire.Want) { s.pull(topic, wants[n:], then) })
-	s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topic, Wants: wants[:n]}})
-}
-
-// exchange finds the copies that differ, transfers them in both directions, and then calls then.
-func (s *session) exchange(c *holder.Comparison, then func()) {
-	switch ask, list, err := c.Next(); {
-	case s.failed(err):
-	case ask != nil:
-		s.expect = func(f *wire.SyncFrame) {
-			if f.Hashes != nil {
-				err = c.TakeHashes(f.Hashes)
-			} else {
-				err = c.TakeCells(f.Cells)
-			}
-			if !s.failed(err) {
-				s.exchange(c, then)
-			}
+		if s.failed(err) {
+			return
 		}
-		s.send(&wire.SyncFrame{Ask: ask})
-	case list != nil:
-		s.expectUpdates(func(wants []wire.Want) {
-			s.Release(list.Topic)
-			s.sendUpdates(list.Topic, wants, true, then)
-		})
-		s.send(holder.ItemFrames(*list)...)
-	default:
-		then()
 	}
 }
 
-// expectUpdates applies updates until the peer is done, and then passes the peer's wants to then.
-func (s *session) expectUpdates(then func([]wire.Want)) {
-	var wants []wire.Want
-	s.expect = func(f *wire.SyncFrame) {
-		switch {
-		case f.Done:
-			s.FlowEnded()
-			s.Truncated = s.Truncated || f.More
-			then(wants)
-		case f.Wants != nil:
-			wants = append(wants, f.Wants.Wants...)
-		case !s.p.takeUpdate(s.Sync, s.link.peer, f.Update):
-			s.finish(false)
-		}
-	}
+// syncAll reconciles all topics, and then calls then.
+func (s *session) syncAll(then func()) {
+	isMember := func() bool { return !s.link.peer.follows || s.p.node.follows } // see "Syncs" in the package documentation
+	s.run(syncer.SyncAll(s.Sync, s.p.node.topics(), isMember), then)
 }
 
 // takeUpdate verifies and applies one update, and reports whether the session may go on.
@@ -261,19 +197,15 @@ func (p *process) takeUpdate(s *holder.Sync, from *node, u *wire.SyncUpdate) boo
 	return s.Take(u, v, p.Established(from.id)) == nil
 }
 
-// sendUpdates answers wants, says done, and then calls then. once is as in holder.Sync.Answers.
-func (s *session) sendUpdates(topic string, wants []wire.Want, once bool, then func()) {
-	s.Prioritize(topic, wants)
-	var all []wire.SyncUpdate
-	for len(wants) > 0 {
-		var updates []wire.SyncUpdate
-		updates, wants = s.Answers(topic, wants, policy.MaxUpdate, once)
-		all = append(all, updates...)
+func allUpdates(m *syncer.Machine) (all []wire.SyncUpdate) {
+	for m.HasUpdates() {
+		all = append(all, m.NextUpdates()...)
 	}
-	s.sendEach(all, &policy.Flow{Start: s.p.s.now()}, then)
+	return all
 }
 
-func (s *session) sendEach(updates []wire.SyncUpdate, flow *policy.Flow, then func()) {
+// sendEach sends the remaining updates of a transfer, and then continues the exchange.
+func (s *session) sendEach(updates []wire.SyncUpdate, flow *policy.Flow) {
 	for ; len(updates) > 0 && flow.Duration() < policy.TransferTurn; updates = updates[1:] {
 		u := &updates[0]
 		if s.IsLargeWrite(u) && !s.MaySend(u.Topic) {
@@ -283,62 +215,12 @@ func (s *session) sendEach(updates []wire.SyncUpdate, flow *policy.Flow, then fu
 		s.Sent++
 		f := &wire.SyncFrame{Update: u}
 		if s.link.conn.edge.isLimited() {
-			s.sendPieces(f, len(wire.MarshalSyncFrame(f)), flow, func() { s.sendEach(updates[1:], flow, then) })
+			s.sendPieces(f, len(wire.MarshalSyncFrame(f)), flow, func() { s.sendEach(updates[1:], flow) })
 			return
 		}
 		s.send(f)
 	}
 	s.FlowEnded()
-	if len(updates) > 0 {
-		s.Truncated = true
-		s.ForgetSent()
-	}
-	s.send(&wire.SyncFrame{Done: true, More: len(updates) > 0})
-	then()
-}
-
-// answer handles the initiator's next request.
-func (s *session) answer(f *wire.SyncFrame) {
-	switch {
-	case f.Hello != nil:
-		if hello, err := s.AnswerHello(f.Hello); !s.failed(err) {
-			s.send(&wire.SyncFrame{Hello: hello})
-		}
-	case f.Ask != nil:
-		if answer, err := s.AnswerAsk(f.Ask); !s.failed(err) {
-			s.send(answer)
-		}
-	case f.Items != nil:
-		s.answerItems(nil, *f.Items)
-	case f.Review != nil:
-		if more, err := s.TakeReport(f.Review.Topic, f); !s.failed(err) && !more {
-			s.send(s.AnswerReview(f.Review.Topic)...)
-		}
-	case f.Wants.Digests:
-		if items, _, err := s.AnswerDigests(f.Wants); !s.failed(err) {
-			s.send(holder.ItemFrames(wire.SyncItems{Topic: f.Wants.Topic, Items: items})...)
-		}
-	default:
-		s.sendUpdates(f.Wants.Topic, f.Wants.Wants, false, func() {})
-	}
-}
-
-// answerItems is the responder's side of exchange. earlier holds the items of the frames before list.
-func (s *session) answerItems(earlier []wire.Item, list wire.SyncItems) {
-	if list.Items = append(earlier, list.Items...); list.More {
-		s.expect = func(f *wire.SyncFrame) { s.answerItems(list.Items, *f.Items) }
-		return
-	}
-	diff, err := s.AnswerItems(&list)
-	if s.failed(err) {
-		return
-	}
-	s.expectUpdates(func([]wire.Want) {
-		s.Release(list.Topic)
-		s.expect = s.answer
-	})
-	for wants := range slices.Chunk(diff.Ask, wire.MaxFrameItems) {
-		s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: list.Topic, Wants: wants}})
-	}
-	s.sendUpdates(list.Topic, diff.Send, true, func() {})
+	s.machine.UpdatesSent(len(updates) > 0)
+	s.advance()
 }

@@ -1,21 +1,4 @@
-// This file decides what each side says in a sync. A driver moves the frames:
-//
-//	initiator                          responder
-//	Hello                        -->   AnswerHello
-//	TakeHello                    <--
-//	for each topic, unless Agrees:
-//	  NamedWants                 -->   Answers           the rest of partial updates
-//	  Take                       <--
-//	  Compare, Next              -->   AnswerAsk         what differs, in as many rounds as it takes
-//	  TakeCells, TakeHashes      <--
-//	  Next                       -->   AnswerItems, Answers
-//	  Take                       <--
-//	  Answers                    -->   Take
-//	and then, if it needs a review:
-//	  TopicDone                  -->   TakeReport, AnswerReview
-//	  TakeReport, ReviewWants    <--
-//	  EndReview                                          after a pull of those wants
-//	Witnessed                          Served
+// This file decides what each side says in a sync. Package syncer calls it in the order of the frames.
 
 package holder
 

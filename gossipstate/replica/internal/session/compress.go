@@ -9,6 +9,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -50,7 +51,7 @@ func inflate(frame []byte) (wire.SyncFrame, error) {
 	}
 	f, err := wire.UnmarshalSyncFrame(plain)
 	if err == nil && f.Update == nil {
-		err = ErrUnexpectedFrame
+		err = syncer.ErrUnexpectedFrame
 	}
 	return f, err
 }

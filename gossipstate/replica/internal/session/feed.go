@@ -5,12 +5,12 @@ package session
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/libp2p/go-libp2p/core/network"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -30,9 +30,6 @@ const (
 	StatusRefused = "refused" // none of its topics is published
 )
 
-// maxFeedRounds bounds the complete answers on one topic. Each may name a further authority, or call for a snapshot.
-const maxFeedRounds = 6
-
 // ServeFeed returns the member's Framer of a feed stream, which reports its progress to ctx. Call Release at its end.
 func ServeFeed(ctx context.Context, stream network.Stream, count func(direction string, n int)) (*Framer, error) {
 	f, err := NewFramer(stream, "p2pnode.feed", policy.SyncTimeout, count)
@@ -49,7 +46,7 @@ func ReadRequest(f *Framer) (request wire.SyncFrame, size int, err error) {
 		if request, err = wire.UnmarshalSyncFrame(b); err != nil || request.Wants == nil {
 			return err
 		}
-		return checkWants(request.Wants.Wants)
+		return syncer.CheckWants(request.Wants.Wants)
 	})
 	return request, size, err
 }
@@ -69,47 +66,13 @@ func (s *Session) AskFeed() (g Greeting, err error) {
 
 // ReadFeed follows a greeting with StatusReader. It fetches the public lists, and then the published topics.
 func (s *Session) ReadFeed(ctx context.Context) error {
-	hello, err := s.receiveHello()
-	if err != nil {
+	if err := s.runHellos(ctx, syncer.GreetFeed(s.Sync)); err != nil {
 		return err
 	}
-	if hello.Paced {
-		s.Framer.Acknowledge()
-	}
-	s.BeginFeed(hello)
-	if err := s.fetchAll(ctx, wire.Members); err != nil {
-		return err
-	}
-	var topics []string
-	if err := s.node.Do(ctx, func() { topics = s.UsePublicLists() }); err != nil {
-		return err
-	}
-	for _, topic := range topics {
-		if err := s.fetchAll(ctx, topic); err != nil {
-			return fmt.Errorf("topic %s: %w", topic, err)
-		}
-		if err := s.review(ctx, topic); err != nil {
-			return err
-		}
-	}
-	return s.node.Do(ctx, func() { s.FeedFetched(topics) })
-}
-
-// fetchAll fetches the copies that the member lists.
-func (s *Session) fetchAll(ctx context.Context, topic string) error {
-	theirs, err := s.Digests(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topic, Digests: true}})
-	for rounds := 0; err == nil; {
-		var wants []wire.Want
-		if err := s.node.Do(ctx, func() { wants = s.FeedWants(topic, theirs) }); err != nil || len(wants) == 0 {
-			return err
-		}
-		if rounds == maxFeedRounds {
-			return errors.New("the member does not send the state that it lists")
-		}
-		s.Truncated = false
-		if err = s.Pull(ctx, topic, wants); !s.Truncated {
-			rounds++
-		}
+	m := syncer.ReadFeed(s.Sync)
+	err := s.run(ctx, m)
+	if err != nil && m.Topic() != wire.Members {
+		return fmt.Errorf("topic %s: %w", m.Topic(), err)
 	}
 	return err
 }

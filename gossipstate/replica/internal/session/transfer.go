@@ -1,17 +1,16 @@
-// This file holds the part of a sync or pull that transfers updates: requests, byte budgets and batch verification.
+// This file holds the part of a sync or pull that transfers updates: byte budgets and batch verification.
 
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -69,51 +68,14 @@ func (s *Session) encode(ctx context.Context, u *wire.SyncUpdate, flow *policy.F
 // withinBudget reports whether an update of n bytes may be sent. The first one always may, or a large one would never be transferred.
 func (s *Session) withinBudget(n int) bool { return s.Sent == 0 || s.Framer.sent+n <= s.Budget }
 
-// checkWants rejects wants that are not sorted by owner or that repeat an owner, because each want costs an answer.
-func checkWants(wants []wire.Want) error {
-	if len(wants) > wire.MaxOwners {
-		return fmt.Errorf("%w: over %d wants", wire.ErrTooLarge, wire.MaxOwners)
-	}
-	for i := 1; i < len(wants); i++ {
-		if wants[i-1].Owner.Compare(wants[i].Owner) >= 0 {
-			return fmt.Errorf("%w: wants out of order", wire.ErrMalformed)
-		}
-	}
-	return nil
-}
-
-// sendWants sends wants in as many frames as they need.
-func (s *Session) sendWants(topic string, wants []wire.Want) error {
-	for wants := range slices.Chunk(wants, wire.MaxFrameItems) {
-		if err := s.Send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topic, Wants: wants}}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Pull requests the owners in wants, at most wire.MaxFrameItems, and applies the answers.
-func (s *Session) Pull(ctx context.Context, topic string, wants []wire.Want) error {
-	if err := s.sendWants(topic, wants); err != nil {
-		return err
-	}
-	return s.receiveUpdates(ctx, topic, answers(wants))
-}
-
-// sendUpdates answers wants and then sends Done. It works in batches, so that a large topic is never in memory twice. If the budget runs
-// out, it stops and tells the peer. If once is set, it skips copies that a concurrent sync with the peer has sent.
-func (s *Session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
-	flow, stop := s.measure(ctx, topic, true)
+// sendUpdates sends the updates of a transfer, for as long as the budget lasts.
+func (s *Session) sendUpdates(ctx context.Context, m *syncer.Machine) error {
+	flow, stop := s.measure(ctx, m.Topic(), true)
 	defer stop()
 	truncated := false
-	for first := true; len(wants) > 0 && !truncated; first = false {
+	for m.HasUpdates() && !truncated {
 		var updates []wire.SyncUpdate
-		if err := s.node.Do(ctx, func() {
-			if first {
-				s.Prioritize(topic, wants)
-			}
-			updates, wants = s.Answers(topic, wants, policy.MaxUpdate, once)
-		}); err != nil {
+		if err := s.node.Do(ctx, func() { updates = m.NextUpdates() }); err != nil {
 			return err
 		}
 		for i := range updates {
@@ -130,13 +92,12 @@ func (s *Session) sendUpdates(ctx context.Context, topic string, wants []wire.Wa
 			}
 		}
 	}
+	m.UpdatesSent(truncated)
 	if truncated {
-		s.Truncated = true
-		if err := s.node.Do(ctx, s.ForgetSent); err != nil {
-			return err
-		}
+		return s.Framer.flush()
 	}
-	return s.Send(&wire.SyncFrame{Done: true, More: truncated})
+	done, _ := m.Next()
+	return s.sendAll(done) // together with the queued updates, whose progress counts too
 }
 
 // inbox collects updates that arrived together, to verify their signatures as a batch. On a slow stream each batch has one update. All
@@ -156,104 +117,59 @@ func (b *inbox) full() bool {
 	return len(b.updates) >= holder.BatchUpdates || b.bytes >= holder.BatchBytes
 }
 
-// expected describes what the peer may send before Done. Anything else is a protocol violation, because this node would pay for verifying
-// it and then drop it.
-type expected struct {
-	update func(gossipstate.ID) bool   // reports whether updates of an owner are expected
-	wants  func(*wire.SyncWants) error // handles wants; nil if none are expected
-}
+// batchFunc takes a batch of verified updates, together with their frames.
+type batchFunc func(ctx context.Context, frames []*wire.SyncUpdate, verified []wire.Verified) error
 
-// answers expects updates of the owners in wants, which must be sorted by owner.
-func answers(wants []wire.Want) expected {
-	return expected{update: func(owner gossipstate.ID) bool {
-		_, asked := slices.BinarySearchFunc(wants, owner, func(w wire.Want, id gossipstate.ID) int { return w.Owner.Compare(id) })
-		return asked
-	}}
-}
-
-func anyUpdate(gossipstate.ID) bool { return true }
-
-// receiveUpdates applies updates until the peer sends Done. If the stream fails, it still applies those that have arrived.
-func (s *Session) receiveUpdates(ctx context.Context, topic string, e expected) error {
-	_, stop := s.measure(ctx, topic, false)
+// receiveUpdates passes the updates of a transfer to take. If the stream fails, it still passes those that have arrived.
+func (s *Session) receiveUpdates(ctx context.Context, m *syncer.Machine, take batchFunc) error {
+	_, stop := s.measure(ctx, m.Topic(), false)
 	defer stop()
 	var b inbox
-	err := s.collect(ctx, topic, &b, e)
-	return errors.Join(err, s.flush(ctx, topic, &b))
-}
-
-// collect reads frames until the peer sends Done.
-func (s *Session) collect(ctx context.Context, topic string, b *inbox, e expected) error {
 	for {
 		f, err := s.Receive()
-		if err != nil {
-			return err
+		if err == nil {
+			err = m.Receive(&f)
 		}
-		switch {
-		case f.Done:
-			s.Truncated = s.Truncated || f.More
-			return nil
-		case f.Update != nil && f.Update.Topic == topic && e.update(f.Update.Update.Digest.Owner):
-			b.add(f.Update)
-			if s.Framer.waiting() && !b.full() && !f.Update.Update.More {
-				continue
-			}
-			if err := s.flush(ctx, topic, b); err != nil {
-				return err
-			}
-		case f.Wants != nil && f.Wants.Topic == topic && e.wants != nil:
-			if err := e.wants(f.Wants); err != nil {
-				return err
-			}
-		default:
-			return ErrUnexpectedFrame
+		if err != nil || f.Done {
+			return errors.Join(err, s.flush(ctx, &b, take))
+		}
+		if f.Update == nil {
+			continue
+		}
+		b.add(f.Update)
+		if s.Framer.waiting() && !b.full() && !f.Update.Update.More {
+			continue
+		}
+		if err := s.flush(ctx, &b, take); err != nil {
+			return err
 		}
 	}
 }
 
-// flush verifies the updates in b and applies them in order, up to the first invalid one. It returns an error only for faults that the
-// sender could have detected, and for too many useless updates.
-func (s *Session) flush(ctx context.Context, topic string, b *inbox) error {
+// flush verifies the updates in b, and passes those before the first invalid one to take.
+func (s *Session) flush(ctx context.Context, b *inbox, take batchFunc) error {
 	if len(b.updates) == 0 {
 		return nil
 	}
 	defer func() { *b = inbox{} }()
-	verified, faults := wire.VerifyBatch(s.node.Domain(topic), b.updates)
+	verified, faults := wire.VerifyBatch(s.node.Domain(b.frames[0].Topic), b.updates)
+	for i, fault := range faults {
+		if fault != nil {
+			return cmp.Or(take(ctx, b.frames[:i], verified[:i]), fault)
+		}
+	}
+	return take(ctx, b.frames, verified)
+}
+
+// apply is the batchFunc that gives the updates to the Holder. It fails if the peer sends too many useless ones.
+func (s *Session) apply(ctx context.Context, frames []*wire.SyncUpdate, verified []wire.Verified) error {
 	return s.try(ctx, func() error {
 		established := s.node.PeerIsEstablished()
 		for i := range verified {
-			if faults[i] != nil {
-				return faults[i]
-			}
-			if err := s.Take(b.frames[i], &verified[i], established); err != nil {
+			if err := s.Take(frames[i], &verified[i], established); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-}
-
-// Fetch is like Pull, but passes each verified update to take instead of applying it.
-func (s *Session) Fetch(ctx context.Context, topic string, wants []wire.Want, take func(*wire.Verified) error) error {
-	if err := s.sendWants(topic, wants); err != nil {
-		return err
-	}
-	_, stop := s.measure(ctx, topic, false)
-	defer stop()
-	for asked := answers(wants); ; {
-		f, err := s.Receive()
-		if err != nil || f.Done {
-			return err
-		}
-		if f.Update == nil || !asked.update(f.Update.Update.Digest.Owner) {
-			return ErrUnexpectedFrame
-		}
-		v, err := wire.Verify(s.node.Domain(topic), f.Update.Update)
-		if err != nil {
-			return err
-		}
-		if err := take(&v); err != nil {
-			return err
-		}
-	}
 }
