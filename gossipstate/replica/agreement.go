@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -121,13 +122,13 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	if n != 0 {
 		w.ask(ctx, holders, width)
 	}
-	for held := map[gossipstate.ID]holder.Holding{}; err == nil; {
+	for held := map[gossipstate.ID]topiclist.Holding{}; err == nil; {
 		seen, of = 0, 0
 		for _, id := range holders { // a member that confirmed earlier may have died since
-			if held[id] == holder.Holds {
+			if held[id] == topiclist.Holds {
 				seen++
 			}
-			if held[id] != holder.Lacks {
+			if held[id] != topiclist.Lacks {
 				of++
 			}
 		}
@@ -160,7 +161,7 @@ type seenWait struct {
 // seenResult reports that a member holds the write, or lacks the whole topic.
 type seenResult struct {
 	member gossipstate.ID
-	held   holder.Holding
+	held   topiclist.Holding
 }
 
 // ask queries all connected holders, and others until width are being asked. It stops asking members that are no longer in holders,
@@ -185,11 +186,11 @@ func (w *seenWait) ask(ctx context.Context, holders []gossipstate.ID, width int)
 
 // poll queries member until there is a result or ctx ends.
 func (w *seenWait) poll(ctx context.Context, member gossipstate.ID) {
-	r, result := w.topic.r, seenResult{member, holder.Holds}
+	r, result := w.topic.r, seenResult{member, topiclist.Holds}
 	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
 		a := r.digests.ask(ctx, member, digestQuery{w.topic.name, r.self, w.version})
 		if errors.Is(a.err, errLacksTopic) {
-			result.held = holder.Lacks
+			result.held = topiclist.Lacks
 			break
 		}
 		if a.err != nil {

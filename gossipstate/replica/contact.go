@@ -171,7 +171,7 @@ func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
 func (r *Replica) publishContacts(h *holder.Holder, fault error, reader bool) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
-	for name, result := range h.Contacts() {
+	for name, result := range h.Contact.Results {
 		c := Contact{Topic: name, State: contactStates[result.State], Empty: h.Empty(name), Last: result.Last, Err: fault}
 		switch c.Reader = reader; {
 		case fault != nil:

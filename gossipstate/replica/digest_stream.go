@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
@@ -93,11 +93,11 @@ func newDigestStreams(r *Replica) *digestStreams {
 // ask sends q to member, which it dials if necessary.
 func (d *digestStreams) ask(ctx context.Context, member gossipstate.ID, q digestQuery) digestAnswer {
 	var tasks *tasks
-	var held holder.Holding
-	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.Holding(member, q.topic) }); err != nil {
+	var held topiclist.Holding
+	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.Lists.Holding(member, q.topic) }); err != nil {
 		return digestAnswer{err: err}
 	}
-	if held == holder.Lacks {
+	if held == topiclist.Lacks {
 		return digestAnswer{err: errLacksTopic}
 	}
 	request := digestRequest{q, make(chan digestAnswer, 1)}
@@ -268,14 +268,14 @@ func (b digestBatch) send(ctx context.Context, r *Replica, member gossipstate.ID
 // checkHolds returns errLacksTopic if the peer does not hold topic, and would therefore reset the stream in response to a query. If the
 // peer publishes no list, a sync shows its topics.
 func (r *Replica) checkHolds(ctx context.Context, member gossipstate.ID, topic string) error {
-	var held holder.Holding
-	read := func(t *loop) { held = t.Holding(member, topic) }
+	var held topiclist.Holding
+	read := func(t *loop) { held = t.Lists.Holding(member, topic) }
 	err := r.do(ctx, read)
-	if err == nil && held == holder.MayHold && r.hasTopic(topic) {
+	if err == nil && held == topiclist.MayHold && r.hasTopic(topic) {
 		_, _ = r.syncWith(ctx, PeerOf(member)) // only its hello matters
 		err = r.do(ctx, read)
 	}
-	if held == holder.Lacks {
+	if held == topiclist.Lacks {
 		return errLacksTopic
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 )
 
 // watchForAMinute returns whether a watch reported a complete snapshot, and the error that ended it.
@@ -44,7 +44,7 @@ func TestFollowerReportsExceededBudgetUntilStateFits(t *testing.T) {
 		c.line(writer, late)
 		follower := &Follower{late.Replica}
 		require.ErrorIs(t, follower.AwaitSync(t.Context()), ErrMemoryFull)
-		time.Sleep(holder.LackingFor + time.Minute)
+		time.Sleep(memory.LackingFor + time.Minute)
 		synced, err := watchForAMinute(t.Context(), late.topic(t))
 		require.ErrorContains(t, err, "of 4 MiB: raise Config.MaxMemory")
 		require.False(t, synced, "an incomplete snapshot is not reported as complete")

@@ -232,7 +232,7 @@ func (t *loop) guessMember(topic string) {
 			return true
 		}
 		p := PeerOf(m.Owner)
-		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.Holding(m.Owner, topic) == holder.Lacks
+		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.Lists.Lacks(m.Owner, topic)
 	})
 	for _, member := range holder.Sample(t.rng, holders, maxGuesses/2) {
 		if p := t.dialTarget(member.Owner); t.redial.known.find(p) == nil { // otherwise its dialer now has these addresses too

@@ -9,7 +9,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -35,9 +35,9 @@ func (r *Replica) Holders(ctx context.Context, topic string) (holders []Holder, 
 	err = r.read(ctx, func(t *loop) {
 		v := t.Holder
 		for _, m := range t.Live.Members(time.Now()) {
-			if h := v.Holding(m.Owner, topic); h != holder.Lacks {
+			if h := v.Lists.Holding(m.Owner, topic); h != topiclist.Lacks {
 				holders = append(holders, Holder{
-					ID: PeerOf(m.Owner), Name: t.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Assumed: h == holder.MayHold,
+					ID: PeerOf(m.Owner), Name: t.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Assumed: h == topiclist.MayHold,
 				})
 			}
 		}

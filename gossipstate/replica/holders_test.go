@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -194,22 +193,6 @@ func TestRepeatedQueriesStayWithinTheSyncRate(t *testing.T) {
 		}
 		require.Less(t, time.Since(began), 5*time.Second)
 		require.Zero(t, b.count(CountSync, "refused"))
-	})
-}
-
-func TestTopicListOlderThanTheAgentIsIgnored(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newCluster(t).start()
-		require.NoError(t, n.Describe(t.Context(), Description{Agent: "p2pnode/new"}))
-		require.Equal(t, []string{"main"}, n.member(t, n).Topics)
-		var list []byte
-		var err error
-		n.inLoop(t, func(tb *loop) {
-			_, err = tb.Commit(tb.Members(), []gossipstate.Mutation{{Key: holder.KeyAgent, Value: []byte("p2pnode/old")}}, time.Now())
-			list = tb.TopicList(n.self)
-		})
-		require.NoError(t, err)
-		require.Nil(t, list)
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 )
 
 func TestARejectedCopyIsNotFetchedAgain(t *testing.T) {
@@ -27,7 +27,7 @@ func TestARejectedCopyIsNotFetchedAgain(t *testing.T) {
 				time.Sleep(10 * time.Second)
 
 				before := small.syncBytes()
-				time.Sleep(2*holder.RejectedFor + time.Minute)
+				time.Sleep(2*memory.RejectedFor + time.Minute)
 				require.Less(t, small.syncBytes()-before, size, "while it is unchanged")
 				for i := range 200 {
 					authority.set(t, "counter", fmt.Sprint(i))
@@ -36,7 +36,7 @@ func TestARejectedCopyIsNotFetchedAgain(t *testing.T) {
 				require.Less(t, small.syncBytes()-before, 7*size, "with a backoff while it changes")
 
 				authority.deleteLarge(t, "doc/", 15)
-				within(t, 2*holder.RejectedFor, "the rest arrives", func() bool { return small.get(t, "counter") == "199" })
+				within(t, 2*memory.RejectedFor, "the rest arrives", func() bool { return small.get(t, "counter") == "199" })
 			})
 		})
 	}
@@ -62,7 +62,7 @@ func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
 		joiner, follower := c.start(), c.start(asFollower())
 		c.connect(joiner, full)
 		c.connect(follower, full)
-		for range 20 { // longer than holder.LackingFor
+		for range 20 { // longer than memory.LackingFor
 			time.Sleep(time.Minute)
 			require.False(t, full.isCurrent(t))
 			require.False(t, joiner.isCurrent(t))

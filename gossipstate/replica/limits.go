@@ -25,7 +25,8 @@ func (r *Replica) domain(topic string) wire.Domain {
 func (r *Replica) limits() wire.Limits { return r.domain("").Limits() }
 
 func limitingMembers(h *holder.Holder) (members []LimitingMember) {
-	for _, owner := range h.LimitingMembers() {
+	_, limiting := h.NetworkLimits()
+	for _, owner := range limiting {
 		members = append(members, LimitingMember{ID: PeerOf(owner), Name: h.NameOf(owner)})
 	}
 	return members

@@ -126,7 +126,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			if out.Self && !t.Me.Published { // the stored status is that of the previous run
 				out.Status = liveness.Alive.String()
 			}
-			out.Tags, out.Topics = tagsOf(t.Holder, m.Owner), t.TopicsOf(m.Owner)
+			out.Tags, out.Topics = tagsOf(t.Holder, m.Owner), t.Lists.TopicsOf(m.Owner)
 			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.Live.Refuses(m.Owner)
 			out.Equivocated, out.NameTaken = t.Flagged(m.Owner), t.NameTaken(m.Owner, out.Name)
 			out.ReadOnly = t.Access().ReadOnly(m.Owner)

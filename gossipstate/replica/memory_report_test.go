@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -26,7 +26,7 @@ func (n *node) room(t *testing.T) Room {
 // limitMemory sets a budget below the range of Config, so that a test needs little data.
 func (n *node) limitMemory(t *testing.T, bytes int) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.SetMaxMemory(bytes) })
+	n.inLoop(t, func(tb *loop) { tb.Memory.Limit = bytes })
 }
 
 func (n *node) deleteLarge(t *testing.T, prefix string, count int) {
@@ -100,7 +100,7 @@ func TestANodeThatIsFullBeforeItMeetsAWriterReportsIt(t *testing.T) {
 		full.limitMemory(t, full.room(t).Used+20_000)
 		c.connect(full, writer)
 		within(t, 25*time.Second, "the writer learns of it", func() bool { return len(writer.room(t).RefusedBy) == 1 })
-		time.Sleep(2 * holder.LackingFor)
+		time.Sleep(2 * memory.LackingFor)
 		require.Len(t, full.room(t).Refused, 1, "for as long as it lasts")
 		full.kill()
 		within(t, time.Minute, "a member that has stopped refuses nothing", func() bool { return len(writer.room(t).RefusedBy) == 0 })

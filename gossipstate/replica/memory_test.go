@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -29,7 +30,7 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.Footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.Memory.Footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
@@ -195,38 +196,6 @@ func TestANodeThatStartsAgainForgetsAFloodAsSoonAsOthers(t *testing.T) {
 	})
 }
 
-func TestManyMembersAreNotInDoubtBeforeTheirBeatsCanHaveCome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		n := c.start(withConfig(func(c *Config) { c.MaxMemory, c.Liveness.BeatBudget = 4<<20, 32 }))
-		time.Sleep(time.Second)
-		for range 200 { // each is heard once in twelve minutes
-			a := newAuthor(t)
-			a.set(t, "~/k", strings.Repeat("x", 2000))
-			n.swallow(t, a)
-		}
-		time.Sleep(11 * time.Minute)
-		require.Zero(t, n.count(CountForget, "no_room"))
-		time.Sleep(3 * time.Minute)
-		require.NotZero(t, n.count(CountForget, "no_room"))
-	})
-}
-
-func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		n := c.start(withConfig(func(c *Config) { c.MaxMemory = 16 << 20 }))
-		time.Sleep(time.Second)
-		for range 3000 { // if they were indirectly monitored members, each would be heard once in 23 minutes
-			a := newAuthor(t)
-			a.set(t, "~/k", "v")
-			n.swallow(t, a)
-		}
-		time.Sleep(12 * time.Minute)
-		require.Equal(t, 1, n.owners(t))
-	})
-}
-
 // In a large network, most members are heard less often than a flood is evicted from an open one.
 func TestTrustedNetworkKeepsMembersForABackgroundPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -291,7 +260,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.inLoop(t, func(tb *loop) { require.True(t, tb.NearlyFull()) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.Memory.NearlyFull()) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -314,7 +283,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.inLoop(t, func(tb *loop) { tb.SetMaxMemory(tb.Footprint()) })
+		full.inLoop(t, func(tb *loop) { tb.Memory.Limit = tb.Memory.Footprint() })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)
@@ -325,25 +294,6 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		_, err := full.take(t, "members", stranger.update("members"))
 		require.NoError(t, err)
 		require.Zero(t, full.digest(t, "members", stranger.id), "for nobody else there is more room")
-	})
-}
-
-func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		full := c.start()
-		full.large(t, "k", 10)
-		greedy := newAuthor(t)
-		greedy.set(t, "~/k", "v")
-		full.swallow(t, greedy)
-		full.inLoop(t, func(tb *loop) { tb.SetMaxMemory(tb.Footprint()) })
-		for _, size := range []int{10_000, 20_000} { // there is space for both
-			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
-			_, err := full.take(t, "members", greedy.update("members"))
-			require.NoError(t, err)
-			require.Less(t, int(full.digest(t, "members", greedy.id).Bytes), 15_000)
-		}
-		require.NotZero(t, full.digest(t, "members", greedy.id).Bytes)
 	})
 }
 
@@ -374,7 +324,7 @@ func TestAChangeThatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			_, err := writer.topic(t).Delete(t.Context(), fmt.Sprint("after/", i), WriteOptions{})
 			require.NoError(t, err)
 		}
-		within(t, 2*holder.RejectedFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
+		within(t, 2*memory.RejectedFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -55,7 +56,7 @@ func (ps *partners) readHolders(h *holder.Holder, topics []string, now time.Time
 	ps.membership = version
 	alive := h.LiveHolders(wire.Members, now)
 	for _, topic := range topics {
-		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return h.Holding(id, topic) == holder.Lacks })
+		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return h.Lists.Lacks(id, topic) })
 		var others []policy.Holder
 		if len(holders) < len(alive) {
 			for _, id := range holders {
@@ -69,7 +70,7 @@ func (ps *partners) readHolders(h *holder.Holder, topics []string, now time.Time
 func asPartner(h *holder.Holder, id gossipstate.ID, topic string) policy.Holder {
 	item, _ := h.Members().State.Item(id)
 	p := policy.Holder{
-		ID: id, Legacy: h.TopicList(id) == nil, Assumed: h.Holding(id, topic) == holder.MayHold, Addrs: uint64(item.Generation),
+		ID: id, Legacy: h.Lists.List(id) == nil, Assumed: h.Lists.Holding(id, topic) == topiclist.MayHold, Addrs: uint64(item.Generation),
 		Route: policy.DecodeRoute(h.Described(id, routePrefix+topic)),
 	}
 	if addrs := h.Members().State.GetOwned(id, holder.KeyAddrs); addrs.Live() {
@@ -191,7 +192,7 @@ func (r *Replica) awaitHolders(ctx context.Context) error {
 		if err := r.do(ctx, func(t *loop) {
 			now := time.Now()
 			t.partners.maintain(t, true, now)
-			if fetching = t.partners.fetching(t.Contacts(), t.links, now); fetching {
+			if fetching = t.partners.fetching(t.Contact.Results, t.links, now); fetching {
 				t.dueSyncs(now)
 			}
 		}); err != nil || !fetching {

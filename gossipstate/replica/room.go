@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -42,14 +43,14 @@ type FullMember struct {
 }
 
 // NearlyFull reports whether four fifths of the memory are used.
-func (r *Room) NearlyFull() bool { return holder.Nearly(r.Used, r.Limit) }
+func (r *Room) NearlyFull() bool { return limits.Nearly(r.Used, r.Limit) }
 
 // Room reports how full the replica is. Errors: ErrStopped, ctx's.
 func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 	err = r.do(ctx, func(t *loop) {
 		lacking := t.LackingOwners(time.Now())
 		room = Room{
-			Used: t.Footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(lacking),
+			Used: t.Memory.Footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(lacking),
 			RefusesEstablished: slices.ContainsFunc(lacking, t.Established),
 			Limiting:           limitingMembers(t.Holder), Members: quotaOf(t.Holder, t.Members()),
 		}
@@ -64,7 +65,7 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 }
 
 func quotaOf(h *holder.Holder, tt *holder.Topic) Quota {
-	used := h.Usage(tt)
+	used := tt.Own().Usage()
 	q := Quota{Topic: tt.Name, Entries: used.Entries, Bytes: used.Bytes}
 	if limits := h.Quota(tt); limits != wire.BaseLimits() {
 		q.Max = limits
@@ -85,7 +86,7 @@ func (q Quota) Limits() wire.Limits { return cmp.Or(q.Max, wire.BaseLimits()) }
 
 // NearlyFull reports whether four fifths of the entries or of the bytes are used.
 func (q Quota) NearlyFull() bool {
-	return holder.Nearly(q.Entries, q.Limits().Entries) || holder.Nearly(q.Bytes, q.Limits().Bytes)
+	return limits.Nearly(q.Entries, q.Limits().Entries) || limits.Nearly(q.Bytes, q.Limits().Bytes)
 }
 
 // SetExpendable names this node's owned keys ("~/", "work/") that may be deleted when a write would otherwise exceed the quota.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -177,11 +178,11 @@ func (r *Replica) holdersByPreference(ctx context.Context, topic string) (holder
 		holders = v.Confirmers(topic, now)
 		for _, h := range holders {
 			var assumed, distant uint64
-			if v.Holding(h, topic) != holder.Holds {
+			if v.Lists.Holding(h, topic) != topiclist.Holds {
 				assumed = 1
 			}
 			changed := uint64(now.Add(-2 * holderTimeout).UnixMilli())
-			if list := v.Members().State.GetOwned(h, holder.KeyTopics); list.Live() {
+			if list := v.Members().State.GetOwned(h, topiclist.Key); list.Live() {
 				changed = max(changed, list.Entry.Written)
 			}
 			if r.host.Network().Connectedness(PeerOf(h)) != network.Connected {

@@ -124,7 +124,7 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 	if err := t.checkWrite(tt.Name, mutations); err != nil {
 		return err
 	}
-	if x.DryRun || t.MayEvict(tt.Topic, mutations) {
+	if x.DryRun || tt.Own().MayEvict(t.Quota(tt.Topic), mutations) {
 		mutations, err = t.FitQuota(tt.Topic, mutations, now)
 	}
 	if err == nil && !x.DryRun && len(mutations) > 0 {

@@ -28,7 +28,7 @@ func (b *beatLink) Pushing(topic string, now time.Time) bool {
 	return topic == Main && b.p.tree.Active(now)
 }
 
-func (b *beatLink) Omits(topic string) bool { return b.p.Omits(b.link.Owner, topic) }
+func (b *beatLink) Omits(topic string) bool { return b.p.Lists.Omits(b.link.Owner, topic) }
 
 // runEngine carries out the engine's pending work.
 func (p *process) runEngine() {

@@ -80,7 +80,7 @@ func (p *process) checkComplete() {
 		return p.hasForgotten(r) || p.holdersAreAway(r) || !p.admits(owner)
 	})
 	for _, r := range p.rejections {
-		if p.Contacts()[r.topic].State != contact.Current {
+		if p.Contact.Results[r.topic].State != contact.Current {
 			continue
 		}
 		if slices.ContainsFunc(p.s.nodes, func(n *node) bool { return n.proc != nil && n.proc.covers(r) }) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 )
 
 func TestFullNodesAreCurrentOnlyOnceTheyHaveAllKeys(t *testing.T) {
@@ -25,14 +25,14 @@ func TestFullNodesAreCurrentOnlyOnceTheyHaveAllKeys(t *testing.T) {
 		for i := range w.members() {
 			w.set(i, fmt.Sprint("~/", i), strings.Repeat("x", largest))
 		}
-		current := func(n *node) bool { return n.proc.Contacts()[Main].State == contact.Current }
+		current := func(n *node) bool { return n.proc.Contact.Results[Main].State == contact.Current }
 		w.within(time.Minute, func() bool { return !slices.ContainsFunc(w.nodes, current) }, "no node is current")
-		w.run(holder.LackingFor + time.Minute)
+		w.run(memory.LackingFor + time.Minute)
 
 		w.Kill(1)
 		w.Restart(1, false)
 		w.within(time.Minute, func() bool {
-			return w.Published(1) && w.nodes[1].proc.Contacts()[Main].Incomplete
+			return w.Published(1) && w.nodes[1].proc.Contact.Results[Main].Incomplete
 		}, "the restarted node is incomplete again")
 		require.NotEmpty(t, w.nodes[1].proc.rejections)
 
@@ -40,7 +40,7 @@ func TestFullNodesAreCurrentOnlyOnceTheyHaveAllKeys(t *testing.T) {
 			w.del(i, fmt.Sprint("~/", i))
 		}
 		for _, n := range w.nodes {
-			w.within(2*holder.RejectedFor, func() bool { return current(n) }, "the node is current")
+			w.within(2*memory.RejectedFor, func() bool { return current(n) }, "the node is current")
 		}
 		w.converge(3)
 	})

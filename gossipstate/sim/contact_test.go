@@ -77,6 +77,6 @@ func TestNodeIsNotCurrentWithoutAStartingPeerThatHasJoinedItsTopic(t *testing.T)
 
 // hasState reports whether p claims to have fetched a topic.
 func hasState(p *process, topic string) bool {
-	state := p.Contacts()[topic].State
+	state := p.Contact.Results[topic].State
 	return state == contact.Current || state == contact.CutOff
 }

@@ -173,11 +173,11 @@ func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 	f.s.Partition([]int{2})
 	f.delete(n[1], "a")
 	f.set(n[2], "b")
-	empty, named := n[0].proc.Footprint(), false
+	empty, named := n[0].proc.Memory.Footprint(), false
 	for end := f.s.Now() + historyTombstoneTTL + day; f.s.Now() < end; f.wait(time.Second) {
 		require.Nil(t, f.s.violation) // the simulator's clock stops at a violation
 		f.churn(n[1], 100)
-		require.Less(t, n[0].proc.Footprint()-empty, smallMemory<<10/4)
+		require.Less(t, n[0].proc.Memory.Footprint()-empty, smallMemory<<10/4)
 		named = named || slices.Contains(n[0].proc.Life.Behind(), n[2].id)
 		require.NotContains(t, n[0].proc.Life.Behind(), n[1].id)
 	}
@@ -230,7 +230,7 @@ func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
 			require.NoError(t, f.s.Write(1, deletes...))
 			f.wait(day / 2)
 			for _, healthy := range n[:2] {
-				require.Less(t, healthy.proc.Footprint(), smallMemory<<10/4)
+				require.Less(t, healthy.proc.Memory.Footprint(), smallMemory<<10/4)
 				require.Equal(t, 1, liveKeysOn(healthy.proc))
 			}
 			f.loaded = false // the keys must stay deleted without help

@@ -20,7 +20,7 @@ func (f *fleet) checkBudgets() {
 			f.fail(staysStale, "", "n%d is still stale", n.index)
 		}
 		lacking := n.proc.LackingOwners(f.s.now())
-		if used := n.proc.Footprint(); used > f.s.maxMemory || len(lacking) > 0 {
+		if used := n.proc.Memory.Footprint(); used > f.s.maxMemory || len(lacking) > 0 {
 			f.fail(staysFull, "", "n%d uses %d of %d KiB for %d live keys, and has no room for %d owners",
 				n.index, used>>10, f.s.maxMemory>>10, liveKeysOn(n.proc), len(lacking))
 		}

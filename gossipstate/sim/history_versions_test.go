@@ -68,7 +68,7 @@ func TestPinsCountAgainstTheBudget(t *testing.T) {
 	writer, away := f.machines[0], f.machines[2]
 	f.load(writer, 2500, 0)
 	f.wait(spread)
-	loaded := away.proc.Footprint()
+	loaded := away.proc.Memory.Footprint()
 	f.powerCut(away)
 	f.unload(writer)
 	f.wait(day / 4)
@@ -77,7 +77,7 @@ func TestPinsCountAgainstTheBudget(t *testing.T) {
 	f.start(away)
 	_, stale, _ := f.s.RunUntil(day/4, func() bool { return away.proc.Life.PinFootprint(Main) > 0 })
 	require.True(t, stale)
-	require.InEpsilon(t, 2*loaded, away.proc.Footprint(), 0.1)
+	require.InEpsilon(t, 2*loaded, away.proc.Memory.Footprint(), 0.1)
 	f.wait(day / 4)
 	f.checkBudgets()
 	require.Nil(t, f.s.violation)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -21,7 +22,7 @@ type accessControl struct {
 	self          gossipstate.ID
 	list          *gossipstate.Access // nil in an open network
 	changed       bool                // since this node last copied the lists of other authorities
-	public        *gossipstate.State  // the authorities' lists for readers
+	public        *feed.Lists         // the authorities' lists for readers
 	unsealed      bool                // the list has changed since the last SealAccess
 	retiringUntil time.Time           // see RefuseWrites
 
@@ -39,7 +40,7 @@ func (h *Holder) reloadAccess(now time.Time) {
 	}
 	old, wasReader := h.access.list, h.Reads()
 	h.access.load(h.currentList())
-	h.rebuildPublicLists(now)
+	h.access.public.Rebuild(h.Members().State, h.access.list, now)
 	h.driver.AccessChanged(old)
 	if !h.cfg.Follower { // a follower also goes by its syncs: see Maintain
 		h.setRefused(h.access.list.Held() && !h.access.list.Member(h.Self))
@@ -255,7 +256,7 @@ func (h *Holder) RefusedBy(by wire.ID, versions *[]wire.Want) {
 	case !list.Empty() && !list.Member(by):
 	case h.Reads():
 		h.LoseSource(by)
-		h.setRefused(len(h.reader.sources) == 0)
+		h.setRefused(!h.reader.HasSource())
 	case h.randomLink(servesAsAuthority) != nil:
 	case holdsNewerList(list, h.Members().State, by, versions):
 		h.setRefused(true)

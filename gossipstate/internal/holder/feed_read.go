@@ -4,10 +4,7 @@
 package holder
 
 import (
-	"encoding/json"
 	"errors"
-	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -21,15 +18,8 @@ import (
 // publicListsRecord names a reader's public lists among the local records of the store.
 const publicListsRecord = "public-lists"
 
-type readerState struct {
-	active  bool
-	listed  []wire.Item          // the public lists that are in force
-	sources map[wire.ID][]string // the topics on which each connected member was current at its latest sync
-	fetched map[string]wire.ID   // the member from which this process has last received all of each topic
-}
-
 // Reads reports whether this node is a reader.
-func (h *Holder) Reads() bool { return h.reader.active }
+func (h *Holder) Reads() bool { return h.reads }
 
 // MayRead reports whether this node is a reader or can become one. A node that has been a member cannot, so that its
 // removal stays visible as a fault.
@@ -41,7 +31,7 @@ func (h *Holder) MayRead() bool {
 func (h *Holder) follows() bool { return h.cfg.Follower || h.Reads() }
 
 func (h *Holder) setReads(active bool) {
-	h.reader.active = active
+	h.reads = active
 	h.Life.SetReader(active, h.follows())
 }
 
@@ -57,26 +47,21 @@ func (h *Holder) currentList() *gossipstate.Access {
 
 // loadPublicLists resumes reading after a restart. It precedes the loading of the copies.
 func (h *Holder) loadPublicLists() {
-	var lists [][]byte
-	if record, _ := h.Disk.Record(publicListsRecord); !h.cfg.MayRead || json.Unmarshal(record, &lists) != nil {
-		return // damaged lists are fetched again
+	if !h.cfg.MayRead {
+		return
 	}
-	for _, encoded := range lists {
-		u, _ := wire.UnmarshalUpdate(encoded)
-		h.restorePublicList(u, h.env.Now())
-	}
+	record, _ := h.Disk.Record(publicListsRecord) // damaged lists are fetched again
+	h.access.public.Decode(record, h.env.Now())
 	h.setReads(h.access.public.Access(h.cfg.Authorities).Held())
 }
 
 // savePublicLists stores the lists of a reader, and erases those of a node that has become a member.
 func (h *Holder) savePublicLists() {
-	var lists [][]byte
-	for _, item := range h.access.public.Items() {
-		if h.Reads() {
-			lists = append(lists, wire.MarshalUpdate(&h.access.public.Updates(wire.Want{Owner: item.Owner}, math.MaxInt)[0]))
-		}
+	var record []byte
+	if h.Reads() {
+		record = h.access.public.Encode()
 	}
-	if record, err := json.Marshal(lists); err != nil || h.Disk.SetRecord(publicListsRecord, record) != nil {
+	if h.Disk.SetRecord(publicListsRecord, record) != nil {
 		h.count(countStoreFailed, "others")
 	}
 }
@@ -90,14 +75,14 @@ func (s *Sync) BeginFeed(theirs *wire.SyncHello) {
 func (s *Sync) FeedWants(topic string, theirs []wire.Item) (wants []wire.Want) {
 	h := s.h
 	state, accepts := h.topics[topic].State, func(owner wire.ID) bool {
-		return h.IsMember(owner) && !h.access.list.ReadOnly(owner) && !h.memory.rejected.has(topic, owner)
+		return h.IsMember(owner) && !h.access.list.ReadOnly(owner) && !h.Memory.Rejects(topic, owner)
 	}
 	if topic == wire.Members {
-		state, accepts = h.access.public, func(owner wire.ID) bool {
+		state, accepts = h.access.public.State, func(owner wire.ID) bool {
 			return h.access.public.Access(h.cfg.Authorities).Authority(owner)
 		}
 	}
-	h.memory.retryChanged(topic, theirs, h.env.Now())
+	h.Memory.RetryChanged(topic, theirs, h.env.Now())
 	for _, want := range reconcile.Compare(state.Items(), theirs).Ask {
 		if s.snapshots[policy.Key{Topic: topic, Owner: want.Owner}] {
 			want = wire.Want{Owner: want.Owner}
@@ -131,8 +116,7 @@ func (s *Sync) takeFeed(topic string, v *wire.Verified, now time.Time) {
 // UsePublicLists puts the fetched lists in force. It returns the topics to fetch from the peer, if the lists name it.
 func (s *Sync) UsePublicLists() []string {
 	h := s.h
-	if items := h.access.public.Items(); h.MayRead() && !slices.Equal(items, h.reader.listed) {
-		h.reader.listed = items
+	if h.MayRead() && h.access.public.TakeChange() {
 		h.setReads(true)
 		h.reloadAccess(h.env.Now())
 	}
@@ -152,12 +136,9 @@ func (s *Sync) FeedFetched(topics []string) {
 	h := s.h
 	h.LoseSource(s.peer)
 	for _, name := range topics {
-		if theirs := s.TheirContact(name); theirs != contact.Empty {
-			h.reader.fetched[name], h.reader.fetched[wire.Members] = s.peer, s.peer
+		h.reader.Fetched(s.peer, name, s.TheirContact(name))
+		if s.TheirContact(name) != contact.Empty {
 			h.setRefused(false)
-		}
-		if s.TheirContact(name) == contact.Current {
-			h.reader.sources[s.peer] = append(h.reader.sources[s.peer], name, wire.Members)
 		}
 	}
 	h.DecideContact(h.env.Now())
@@ -166,27 +147,6 @@ func (s *Sync) FeedFetched(topics []string) {
 // HasRead reports whether this node is a reader, and has fetched each of its published topics.
 func (h *Holder) HasRead() bool {
 	return h.Reads() && !slices.ContainsFunc(h.names, func(name string) bool {
-		return h.readsTopic(name) && h.reader.fetched[name] == wire.ID{}
+		return h.readsTopic(name) && !h.reader.HasFetched(name)
 	})
-}
-
-// readerContacts decides the state of each topic of a reader, which is only as current as its sources.
-func (h *Holder) readerContacts(v *contact.View) map[string]contact.Result {
-	results := map[string]contact.Result{}
-	served := slices.Concat(slices.Collect(maps.Values(h.reader.sources))...)
-	for _, name := range v.Topics {
-		switch last, fetched := h.reader.fetched[name]; {
-		case !v.Admitted, !h.readsTopic(name):
-			results[name] = contact.Result{State: contact.NotAdmitted}
-		case slices.Contains(v.Incomplete, name):
-			results[name] = contact.Result{State: contact.Syncing, Incomplete: true}
-		case fetched && !slices.Contains(served, name):
-			results[name] = contact.Result{State: contact.CutOff, Missing: []wire.ID{last}}
-		case !fetched, slices.Contains(v.Unreviewed, name):
-			results[name] = contact.Result{State: contact.Syncing}
-		default:
-			results[name] = contact.Result{State: contact.Current}
-		}
-	}
-	return results
 }

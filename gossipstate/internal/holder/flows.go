@@ -119,7 +119,7 @@ func (s *Sync) isInitiator() bool { return s != nil && s.views == nil && !s.List
 // Between two turns, that is the next sync that this node starts.
 func (h *Holder) catchesUpElsewhere(s *Sync) bool {
 	switch {
-	case !h.lastDownload.Running(h.env.Now()), h.allCurrent():
+	case !h.lastDownload.Running(h.env.Now()), h.Contact.AllCurrent():
 		return false
 	case s.isInitiator(), slices.Contains(h.downloads, s):
 		return len(h.downloadsBefore(s)) > 0

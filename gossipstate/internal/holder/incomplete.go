@@ -11,29 +11,15 @@ import (
 
 // incompleteTopics returns the topics on which this node lacks state because of its memory budget or its limits.
 func (h *Holder) incompleteTopics() (names []string) {
-	if len(h.memory.lacking) >= maxRejected/2 { // further copies may not have been recorded
+	if h.Memory.Overwhelmed() {
 		return h.names
 	}
 	for _, name := range h.names {
-		if lacks, _ := h.lacksState(name); lacks {
+		if lacks, _ := h.Memory.Lacks(name); lacks || h.ExceedsLimits(name) {
 			names = append(names, name)
 		}
 	}
 	return names
-}
-
-// lacksState reports whether topic is incomplete, and whether more than a flood is the cause. A lacking copy on members
-// affects every topic, since only members' keys are accepted.
-func (h *Holder) lacksState(topic string) (lacks, proven bool) {
-	if h.ExceedsLimits(topic) {
-		return true, true
-	}
-	for key, c := range h.memory.lacking {
-		if key.Topic == wire.Members || key.Topic == topic {
-			lacks, proven = true, proven || c.proven
-		}
-	}
-	return lacks, proven
 }
 
 // proven reports whether owner is more than one of the identities that anyone can create.
@@ -43,7 +29,8 @@ func (h *Holder) proven(owner wire.ID) bool { return h.cfg.Trusted || h.Establis
 // takes for a source. Syncing keeps away only followers: a joining node must still learn the members, and a flood of
 // identities must not leave it without any source.
 func (h *Holder) reportIncomplete(topic string) contact.State {
-	if _, proven := h.lacksState(topic); proven && topic != wire.Members {
+	_, proven := h.Memory.Lacks(topic)
+	if (proven || h.ExceedsLimits(topic)) && topic != wire.Members {
 		return contact.Empty
 	}
 	return contact.Syncing
@@ -70,9 +57,9 @@ func (s *Sync) noteWithheld(topic string) {
 	switch {
 	case h.cfg.Large:
 	case theirs == contact.Withholding:
-		if h.proven(s.peer) || h.contact.results[topic].State != contact.Current {
+		if h.proven(s.peer) || h.Contact.Results[topic].State != contact.Current {
 			tt.withheldBy = s.peer
-			h.noteIncomplete(topic)
+			h.Contact.NoteIncomplete(topic)
 		}
 	case theirs != contact.Current:
 	case s.peer == tt.withheldBy:
@@ -80,12 +67,5 @@ func (s *Sync) noteWithheld(topic string) {
 	case h.links[tt.withheldBy] != nil: // the peer may run a release that does not report it
 	case h.limitsOf(s.peer) != h.acceptedLimits():
 		tt.withheldBy = wire.ID{}
-	}
-}
-
-// noteIncomplete has the state of a topic decided before the next input, unless it is known to be incomplete.
-func (h *Holder) noteIncomplete(topic string) {
-	if !slices.Contains(h.contact.incomplete, topic) {
-		h.contact.outdated = true
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -36,12 +38,12 @@ func (h *Holder) newLifetime() *lifetime.Engine {
 		Keep: h.cfg.Keep, KeepAfter: h.cfg.KeepAfter, ForgetAfter: h.cfg.Liveness.ForgetAfter, TombstoneTTL: h.cfg.TombstoneTTL,
 	}, lifetime.Node{
 		Self: &h.Me.Self, Table: h.Live, Peer: h.LifetimePeer, Linked: h.syncPeers,
-		Lacks: func(member wire.ID, topic string) bool { return h.Holding(member, topic) == Lacks },
+		Lacks: func(member wire.ID, topic string) bool { return h.Lists.Lacks(member, topic) },
 		Space: func(topic string) lifetime.Space {
 			tt := h.topics[topic]
 			return lifetime.Space{
-				Quota: h.Quota(tt), Budget: h.memory.limit, MemoryShort: h.Footprint() > h.memory.limit/2,
-				Incomplete: slices.Contains(h.contact.incomplete, topic),
+				Quota: h.Quota(tt), Budget: h.Memory.Limit, MemoryShort: h.Memory.Footprint() > h.Memory.Limit/2,
+				Incomplete: h.Contact.Incomplete(topic),
 				Leaving:    h.retiring() || tt.Phase != TopicJoined || !h.Admitted(),
 			}
 		},
@@ -77,18 +79,18 @@ func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
 	if h.Reads() {
 		return lifetime.Peer{ListsTopics: true, Reviews: true, Settles: true} // as is every member that serves readers
 	}
-	lists := h.TopicList(member) != nil
+	lists := h.Lists.List(member) != nil
 	process, _ := h.Members().State.Item(member)
 	behind := h.Members().State.GetOwned(member, keyBehind)
-	limits := h.Described(member, keyLimits)
-	reviews := lists && hasFeature(limits, featureReviews)
+	advertised := h.Described(member, limits.Key)
+	reviews := lists && limits.HasFeature(advertised, limits.Reviews)
 	announces := func(suffix string) bool {
 		return behind.Live() && string(behind.Entry.Value) == behindValue(process.Generation, suffix)
 	}
 	unstored := announces("")
 	return lifetime.Peer{
-		ListsTopics: lists, Reviews: reviews, Settles: reviews || (lists && hasFeature(limits, featureSettles)),
-		Behind: unstored || len(h.Described(member, keyFull)) > 0, Unstored: unstored, NoRoom: announces(noRoomSuffix),
+		ListsTopics: lists, Reviews: reviews, Settles: reviews || (lists && limits.HasFeature(advertised, limits.Settles)),
+		Behind: unstored || len(h.Described(member, memory.KeyFull)) > 0, Unstored: unstored, NoRoom: announces(noRoomSuffix),
 	}
 }
 
@@ -108,7 +110,7 @@ func (h *Holder) announceBehind(now time.Time) {
 		return
 	}
 	unstored := !h.Disk.FailingSince().IsZero() && now.Sub(h.Disk.FailingSince()) > behindAfter
-	unsynced := now.Sub(h.began) > behindAfter && slices.ContainsFunc(h.names, h.isUnsynced) && !slices.ContainsFunc(h.names, h.Life.Stale)
+	unsynced := now.Sub(h.began) > behindAfter && slices.ContainsFunc(h.names, h.Contact.Unsynced) && !slices.ContainsFunc(h.names, h.Life.Stale)
 	unadopted := h.Disk.Fault() != nil && slices.ContainsFunc(h.names, func(name string) bool { return h.Life.Orphans(name) > 0 })
 	var value, published string
 	switch {
@@ -231,7 +233,7 @@ func (h *Holder) runLifetime(now time.Time) {
 			h.Disk.Rewrite(c.Topic, c.Copy.Update().Digest.Owner)
 		}
 		for _, want := range ready.Sync {
-			holds := func(p *policy.Peer) bool { return h.Holding(p.Owner, want.Topic) != Lacks }
+			holds := func(p *policy.Peer) bool { return !h.Lists.Lacks(p.Owner, want.Topic) }
 			lifetime.RequestSync(want.Owner, h.Peers, holds, h.rng, now)
 		}
 		for _, o := range ready.Overrides {

@@ -1,75 +1,19 @@
-// This file holds the limits on one owner's state: those that this node accepts and advertises, and the smallest ones among the members,
-// which are this node's quota.
+// This file gives package limits its inputs: what the members advertise, and this node's own state.
 
 package holder
 
 import (
-	"bytes"
 	"fmt"
-	"strconv"
-	"strings"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// keyLimits is the key on members under which a node advertises the largest state that it accepts of one owner on one topic: entries
-// and bytes, in decimal, separated by a space. The names of features may follow.
-const keyLimits = "node.limits"
-
-// maxLimits is the longest value of keyLimits, in bytes.
-const maxLimits = 64
-
-// The features of a node of a trusted network. One that has featureReviews does not name featureSettles, because release 0.4
-// would then expect it to act on handovers.
-const (
-	featureSettles = "settles" // release 0.4
-	featureReviews = "reviews" // see package lifetime
-	featureMemory  = "memory=" // followed by the memory budget in KiB
-)
-
-// encodeLimits returns the value of keyLimits, or nil for the base limits without features.
-func encodeLimits(l wire.Limits, trusted bool, memory int) []byte {
-	switch {
-	case trusted:
-		return fmt.Appendf(nil, "%d %d %s %s%d", l.Entries, l.Bytes, featureReviews, featureMemory, memory>>10)
-	case l == wire.BaseLimits():
-		return nil
-	}
-	return fmt.Appendf(nil, "%d %d", l.Entries, l.Bytes)
-}
-
-// hasFeature reports whether a value of keyLimits names a feature. An older release replaces the value when it starts.
-func hasFeature(value []byte, feature string) bool {
-	for field := range bytes.FieldsSeq(value) {
-		if string(field) == feature {
-			return true
-		}
-	}
-	return false
-}
-
-// parseLimits decodes a value of keyLimits, and ignores any further fields. No member can lower the base limits: they apply if the value
-// is absent or malformed, and in place of a smaller number.
-func parseLimits(value []byte) wire.Limits {
-	fields := strings.SplitN(string(value), " ", 3)
-	if len(fields) < 2 {
-		return wire.BaseLimits()
-	}
-	entries, errEntries := strconv.ParseUint(fields[0], 10, 64)
-	bytes, errBytes := strconv.ParseUint(fields[1], 10, 64)
-	if errEntries != nil || errBytes != nil {
-		return wire.BaseLimits()
-	}
-	return wire.Limits{
-		Entries: int(min(max(entries, wire.MaxEntries), wire.MaxLargeEntries)),
-		Bytes:   int(min(max(bytes, wire.MaxBytes), wire.MaxLargeBytes)),
-	}
-}
-
 // limitsOf returns the limits that a member advertises.
 func (h *Holder) limitsOf(member gossipstate.ID) wire.Limits {
-	return parseLimits(h.Described(member, keyLimits))
+	return limits.Parse(h.Described(member, limits.Key))
 }
 
 // networkLimits caches the smallest limits among the members that are neither dead nor have left.
@@ -82,25 +26,26 @@ type networkLimits struct {
 	limiting []gossipstate.ID // the members whose limits are below this node's, sorted
 }
 
-// refresh brings n up to date. own are this node's limits.
-func (n *networkLimits) refresh(h *Holder, own wire.Limits) {
-	tt := h.topics[wire.Members]
-	if n.seq == h.membership && n.members == tt.items.Len() {
-		return
-	}
-	*n = networkLimits{seq: h.membership, members: tt.items.Len(), smallest: own}
-	if own == wire.BaseLimits() {
-		return
-	}
-	for _, item := range tt.State.Items() {
+// advertisedLimits yields the value of limits.Key of each running member that may write, sorted by member.
+func (h *Holder) advertisedLimits(yield func(wire.ID, []byte) bool) {
+	for _, item := range h.Members().State.Items() {
 		if h.access.list.ReadOnly(item.Owner) || IsGone(h.Live.Status(item.Owner)) {
 			continue
 		}
-		if l := h.limitsOf(item.Owner); item.Owner != h.Self && (l.Entries < own.Entries || l.Bytes < own.Bytes) {
-			n.smallest = wire.Limits{Entries: min(n.smallest.Entries, l.Entries), Bytes: min(n.smallest.Bytes, l.Bytes)}
-			n.limiting = append(n.limiting, item.Owner)
+		if !yield(item.Owner, h.Described(item.Owner, limits.Key)) {
+			return
 		}
 	}
+}
+
+// NetworkLimits returns the smallest limits among the members, and the members whose limits are below this node's, sorted.
+func (h *Holder) NetworkLimits() (smallest wire.Limits, limiting []wire.ID) {
+	n, members := &h.limits, h.Members().items.Len()
+	if n.seq != h.membership || n.members != members {
+		n.seq, n.members = h.membership, members
+		n.smallest, n.limiting = limits.Smallest(h.Self, h.acceptedLimits(), h.advertisedLimits)
+	}
+	return n.smallest, n.limiting
 }
 
 // Quota returns the size up to which this node's state on a topic may grow.
@@ -111,8 +56,8 @@ func (h *Holder) Quota(tt *Topic) wire.Limits {
 	if h.cfg.Quota != (wire.Limits{}) {
 		return h.cfg.Quota
 	}
-	h.limits.refresh(h, h.acceptedLimits())
-	return h.limits.smallest
+	smallest, _ := h.NetworkLimits()
+	return smallest
 }
 
 // ExceedsPeer reports whether a member would reject the state under d as too large, which would end its sync.
@@ -136,8 +81,39 @@ func (tt *Topic) checkStoredOwn(signed wire.SignedDigest) error {
 // acceptedLimits returns the largest state that this node accepts of one owner on a topic other than members.
 func (h *Holder) acceptedLimits() wire.Limits { return wire.Domain{Large: h.cfg.Large}.Limits() }
 
-// LimitingMembers returns the members whose limits are below this node's, sorted.
-func (h *Holder) LimitingMembers() []wire.ID {
-	h.limits.refresh(h, h.acceptedLimits())
-	return h.limits.limiting
+// Own returns this node's part of the topic.
+func (tt *Topic) Own() limits.Namespace {
+	return limits.Namespace{State: tt.State, Owner: tt.Self, Expendable: tt.expendable}
+}
+
+// SetExpendable names the prefixes of the keys that may be deleted when a write would exceed the quota.
+func (h *Holder) SetExpendable(topic string, prefixes []string) {
+	h.topics[topic].expendable = prefixes
+}
+
+// QuotasEvery is the time between two checks of the quotas for the log.
+const QuotasEvery = 5 * time.Second
+
+// warnOfQuotas logs the quotas that have become nearly full.
+func (h *Holder) warnOfQuotas(now time.Time) {
+	if now.Before(h.nextQuotaCheck) {
+		return
+	}
+	h.nextQuotaCheck = now.Add(QuotasEvery)
+	for _, tt := range h.UserTopics() {
+		quota := h.Quota(tt)
+		used, full := tt.Own().NearlyFull(quota)
+		if begun, _ := tt.nearlyFull.update(full, now); begun {
+			h.driver.Log(Warn, "this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", tt.Name,
+				"entries", used.Entries, "max_entries", quota.Entries, "bytes", used.Bytes, "max_bytes", quota.Bytes)
+		}
+	}
+}
+
+// FitQuota adds the deletions of expendable keys that mutations need. It commits nothing.
+func (h *Holder) FitQuota(tt *Topic, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
+	return tt.Own().Fit(mutations, func(all []gossipstate.Mutation) error {
+		_, err := tt.State.Prepare(h.selfOn(tt.Name), all, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(now))
+		return err
+	})
 }

@@ -101,7 +101,7 @@ func (h *Holder) SyncEnded(l *Link, s *Sync, ok, refused bool, now time.Time) (r
 	switch {
 	case !ok:
 		l.tried = true
-		h.contact.tracker.Lost(l.Owner)
+		h.Contact.Lost(l.Owner)
 	case !result.Truncated:
 		l.tried = true
 		l.noteSynced(s.ours, now)
@@ -159,7 +159,7 @@ func (h *Holder) Pulls() *policy.Pulls { return h.pulls }
 // PullsDue returns the pulls to start now.
 func (h *Holder) PullsDue(now time.Time) (due []Pull) {
 	v := h.View(now)
-	v.Lacks = func(k policy.Key) bool { return h.Holding(k.Owner, k.Topic) == Lacks }
+	v.Lacks = func(k policy.Key) bool { return h.Lists.Lacks(k.Owner, k.Topic) }
 	v.Arriving = func(k policy.Key) bool { return h.fetchesElsewhere(nil, k) }
 	for _, a := range h.pulls.Due(v) {
 		want := h.topics[a.Topic].wantOf(a.Owner, a.From)

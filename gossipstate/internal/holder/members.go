@@ -4,10 +4,13 @@ package holder
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -16,12 +19,12 @@ import (
 const (
 	DescriptionPrefix = "node."
 
-	KeyName  = "node.name"  // UTF-8
-	KeyAgent = "node.agent" // UTF-8
-	KeyTags  = "node.tags"  // JSON object of strings
-	KeyAddrs = "node.addrs" // libp2p signed peer record
-	KeyIP    = "node.ip"    // the chosen addresses, as text
-	KeyCoord = "node.coord" // network coordinate
+	KeyName  = "node.name"        // UTF-8
+	KeyAgent = topiclist.KeyAgent // UTF-8
+	KeyTags  = "node.tags"        // JSON object of strings
+	KeyAddrs = "node.addrs"       // libp2p signed peer record
+	KeyIP    = "node.ip"          // the chosen addresses, as text
+	KeyCoord = "node.coord"       // network coordinate
 
 	maxName  = 64      // bytes
 	maxTags  = 1024    // bytes of JSON
@@ -43,8 +46,8 @@ func MaxFieldSize(key string) int {
 		return maxIP
 	case KeyCoord:
 		return maxCoord
-	case keyLimits:
-		return maxLimits
+	case limits.Key:
+		return limits.MaxValue
 	default:
 		return wire.MaxValue
 	}
@@ -61,8 +64,8 @@ func (h *Holder) Described(owner gossipstate.ID, key string) []byte {
 // DescriptionChanges returns the mutations that publish the given fields and this node's limits. An empty value removes a field.
 func (h *Holder) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
-	limits := gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(h.acceptedLimits(), h.cfg.KeepsKeys, h.cfg.MaxMemory)}
-	for _, m := range append(fields, limits) {
+	advertised := gossipstate.Mutation{Key: limits.Key, Value: limits.Encode(h.acceptedLimits(), h.cfg.KeepsKeys, h.cfg.MaxMemory)}
+	for _, m := range append(fields, advertised) {
 		rec := h.Members().State.GetOwned(h.Self, m.Key)
 		switch {
 		case len(m.Value) == 0 && rec.Live():
@@ -93,7 +96,7 @@ func (h *Holder) NameTaken(owner gossipstate.ID, name string) bool {
 
 // MembershipVersion returns a number that changes whenever the members, their statuses or their topics may have.
 func (h *Holder) MembershipVersion() uint64 {
-	if h.hellos.expire(h) {
+	if h.Lists.ExpireHellos(func(peer wire.ID) bool { return h.links[peer] != nil }) {
 		h.membership++
 	}
 	return h.membership
@@ -125,11 +128,6 @@ func (h *Holder) Established(owner gossipstate.ID) bool {
 	return owner == h.Self || h.Admission.Established(h.Live.Lived(owner), h.env.Now())
 }
 
-// share returns how much of total may be in use when more is requested on behalf of owner.
-func (h *Holder) share(owner gossipstate.ID, total int) int {
-	return policy.Share(h.Established(owner), total)
-}
-
 // noteGone records on each topic whether member can still remove its own entries there.
 func (h *Holder) noteGone(member gossipstate.ID, now time.Time) {
 	for _, tt := range h.all {
@@ -142,5 +140,26 @@ func (h *Holder) noteGone(member gossipstate.ID, now time.Time) {
 // GoneFrom reports whether member is dead, has left the network, or runs without the topic.
 func (h *Holder) GoneFrom(member gossipstate.ID, topic string) bool {
 	status := h.Live.Status(member)
-	return IsGone(status) || (status == liveness.Alive || status == liveness.Suspect) && h.Holding(member, topic) == Lacks
+	return IsGone(status) || (status == liveness.Alive || status == liveness.Suspect) && h.Lists.Lacks(member, topic)
+}
+
+// LiveHolders returns the other members that are alive and hold topic or may hold it, sorted.
+func (h *Holder) LiveHolders(topic string, now time.Time) (holders []gossipstate.ID) {
+	for _, m := range h.Live.Members(now) {
+		if m.Owner != h.Self && m.Status == liveness.Alive && !h.Lists.Lacks(m.Owner, topic) {
+			holders = append(holders, m.Owner)
+		}
+	}
+	return holders
+}
+
+// Confirmers returns the live holders that can be relied on to keep a topic's state: those that are not read-only.
+func (h *Holder) Confirmers(topic string, now time.Time) []gossipstate.ID {
+	return slices.DeleteFunc(h.LiveHolders(topic, now), h.access.list.ReadOnly)
+}
+
+// WithTopicList adds this node's list of topics to other changes of its state on members, unless the published one stays valid.
+func (h *Holder) WithTopicList(changes []gossipstate.Mutation) []gossipstate.Mutation {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(h.topics)), func(name string) bool { return h.topics[name].Phase == TopicLeft })
+	return h.Lists.WithOwn(changes, names)
 }

@@ -103,7 +103,7 @@ func (h *Holder) pruneMissing() {
 // next want.
 func (h *Holder) fetchOwn(tt *Topic, p gossipstate.ID) {
 	key := fetchKey{tt.Name, p}
-	if h.Me.Conflict || h.recovery.fetches[key] || len(h.recovery.fetches) >= h.share(p, maxFetches) {
+	if h.Me.Conflict || h.recovery.fetches[key] || len(h.recovery.fetches) >= policy.Share(h.Established(p), maxFetches) {
 		return
 	}
 	h.recovery.fetches[key] = true

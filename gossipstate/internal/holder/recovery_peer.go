@@ -88,7 +88,7 @@ func (h *Holder) noteHolder(member gossipstate.ID) {
 	switch {
 	case !h.holdsOurs(member):
 		delete(holders, member)
-	case holders[member] == nil && len(holders) < h.share(member, maxHolds):
+	case holders[member] == nil && len(holders) < policy.Share(h.Established(member), maxHolds):
 		holders[member] = &lostHolder{}
 	}
 }

@@ -68,7 +68,7 @@ func (s *Sync) ReviewWants(topic string) (wants []wire.Want) {
 	refused := s.refused(topic)
 	for _, owner := range s.h.Life.Lacking(topic, s.report) {
 		isRefused := slices.ContainsFunc(refused, func(item wire.Item) bool { return item.Owner == owner })
-		if !isRefused && !s.h.memory.rejected.has(topic, owner) && len(wants) < wire.MaxFrameItems {
+		if !isRefused && !s.h.Memory.Rejects(topic, owner) && len(wants) < wire.MaxFrameItems {
 			wants = append(wants, s.h.topics[topic].wantOf(owner, s.peer))
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
@@ -47,7 +49,7 @@ const accessLogPrefix = gossipstate.AccessPrefix + "log/"
 // listIntact reports whether none of the damaged records of a copy on members can belong to the access list. The damage may be in a
 // record's key, so only known keys count as harmless.
 func listIntact(c *store.Copy) bool {
-	harmless := []string{"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyCoord, keyLimits, keyFull, KeyHolds, liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey}
+	harmless := []string{"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyCoord, limits.Key, memory.KeyFull, KeyHolds, liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey}
 	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {
 		return !slices.Contains(harmless, d.Key) && !strings.HasPrefix(d.Key, accessLogPrefix)
 	})

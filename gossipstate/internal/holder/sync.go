@@ -73,7 +73,7 @@ func (s *Sync) Result(ok bool) policy.SessionResult {
 // Hello returns the initiator's hello for a session in which topics can be reconciled.
 func (s *Sync) Hello(topics []string) *wire.SyncHello {
 	if s.h.Me.Published { // until then, the peer's list may be an old one from the store
-		topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return s.h.Omits(s.peer, name) })
+		topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return s.h.Lists.Omits(s.peer, name) })
 	}
 	s.wasAlive = s.h.Live.Status(s.peer) == liveness.Alive
 	s.asked, s.ours = topics, s.h.summaries(nil, topics)
@@ -124,7 +124,7 @@ func (s *Sync) takeSalt(theirs *wire.SyncHello) bool {
 
 // noteTopics learns from the peer's hello which of the topics asked it holds.
 func (s *Sync) noteTopics(asked []string) {
-	if s.h.hellos.note(s.h, s.peer, asked, s.theirs) {
+	if s.h.Lists.NoteHello(s.peer, asked, s.theirs) {
 		s.h.membership++
 	}
 }
@@ -244,7 +244,7 @@ func (s *Sync) Compare(topic string, named bool) (*Comparison, error) {
 	}
 	// Sending all items makes the peer return everything that this node lacks, which is acceptable only if the peer holds few owners.
 	tooMany := theirs > uint64(max(c.capacity, policy.ArrivalBurst))
-	c.selective = named || tooMany || len(h.memory.rejected) > 0 || len(c.refused) > 0
+	c.selective = named || tooMany || h.Memory.RejectsAny() || len(c.refused) > 0
 	if named {
 		c.capacity = 0
 	}
@@ -310,8 +310,8 @@ func (c *Comparison) TakeHashes(answer *wire.SyncHashes) error {
 // difference has gone, or this node cannot use it.
 func (c *Comparison) difference(k *reconcile.Sketch) *wire.SyncItems {
 	h, topic := c.s.h, c.tt.Name
-	items := slices.DeleteFunc(k.Items(c.onlyOurs), func(it wire.Item) bool { return h.memory.rejected.has(topic, it.Owner) })
-	items, lacking := withoutRefused(c.refused, k, items, h.memory.filterHashes(topic, k, c.onlyTheirs, h.env.Now()))
+	items := slices.DeleteFunc(k.Items(c.onlyOurs), func(it wire.Item) bool { return h.Memory.Rejects(topic, it.Owner) })
+	items, lacking := withoutRefused(c.refused, k, items, h.Memory.FilterHashes(topic, k, c.onlyTheirs, h.env.Now()))
 	if c.capacity > 0 {
 		c.capacity += len(c.onlyOurs) // that many of the peer's items may only replace older ones
 	}
@@ -363,8 +363,8 @@ func (s *Sync) AnswerItems(list *wire.SyncItems) (diff reconcile.Difference, err
 	}
 	diff.Ask = wantsWithoutRefused(s.refused(tt.Name), diff.Ask, list.Items)
 	diff.Ask = slices.DeleteFunc(diff.Ask, func(w wire.Want) bool { return h.fetchesElsewhere(s, tt.Key(w.Owner)) })
-	h.memory.retryChanged(tt.Name, list.Items, now)
-	diff.Ask = h.memory.rejected.filterWants(tt.Name, diff.Ask)
+	h.Memory.RetryChanged(tt.Name, list.Items, now)
+	diff.Ask = slices.DeleteFunc(diff.Ask, func(w wire.Want) bool { return h.Memory.Rejects(tt.Name, w.Owner) })
 	diff.Ask = policy.WithinCapacity(tt.Name, diff.Ask, h.Capacity(tt, now), h.Members().State)
 	if now.Sub(h.began) <= policy.StartupPeriod {
 		diff.Ask = tt.claim(s, diff.Ask, list.Items, now)
@@ -374,21 +374,6 @@ func (s *Sync) AnswerItems(list *wire.SyncItems) (diff reconcile.Difference, err
 	}
 	s.noteOffered(list, diff.Ask)
 	return diff, nil
-}
-
-// ItemFrames splits a list into frames. The hashes go in the last one, which holds no items if there are many hashes.
-func ItemFrames(list wire.SyncItems) (frames []*wire.SyncFrame) {
-	const together = wire.MaxFrameItems / 2 * wire.HashBytes // more would not fit beside a full frame of items
-	for items := list.Items; ; {
-		n := min(len(items), wire.MaxFrameItems)
-		f := list
-		f.Items, items = items[:n], items[n:]
-		f.More = len(items) > 0 || (n > 0 && len(list.Hashes) > together)
-		if frames = append(frames, &wire.SyncFrame{Items: &f}); !f.More {
-			return frames
-		}
-		f.Hashes = nil
-	}
 }
 
 // AnswerDigests returns the items of the requested owners in the requested order, or all items if no owner is named.

@@ -4,7 +4,6 @@ package holder
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -35,6 +34,7 @@ type Topic struct {
 	claims     map[gossipstate.ID]claim // which sync is fetching each owner's copy
 	Evidence   gossipstate.Evidence     // proofs that owners signed two histories
 	nearlyFull warning                  // about this node's quota
+	expendable []string                 // see Holder.SetExpendable
 	salvaged   []wire.Entry             // entries read from this node's damaged copy, kept until they are signed again
 	lost       *recovery.Inbox          // states of this node that peers have handed back
 	formerWork formerWork
@@ -108,6 +108,7 @@ func (h *Holder) resetTopic(name string) *Topic {
 	h.all = append(slices.DeleteFunc(h.all, func(old *Topic) bool { return old.Name == name }), tt)
 	h.topics[name] = tt
 	h.Life.Join(name, tt.State)
+	h.Memory.Join(name, tt.State, tt.items)
 	return tt
 }
 
@@ -180,9 +181,7 @@ func (h *Holder) UnloadTopic(tt *Topic) *Topic {
 		h.pulls.Drop(tt.Key(member.Owner))
 	}
 	h.Disk.Unload(tt.Name)
-	maps.DeleteFunc(h.memory.lacking, func(key policy.Key, _ lackingCopy) bool { return key.Topic == tt.Name })
-	clear(h.memory.rejected) // they may fit now
+	h.Memory.Leave(tt.Name)
 	delete(h.recovery.blocked, tt.Name)
-	delete(h.quotas.expendable, tt.Name)
 	return empty
 }

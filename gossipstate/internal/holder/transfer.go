@@ -28,11 +28,11 @@ func (tt *Topic) wantOf(owner gossipstate.ID, p gossipstate.ID) wire.Want {
 func (s *Sync) NamedWants(topic string) (wants []wire.Want, named bool) {
 	h, tt, p := s.h, s.h.topics[topic], s.peer
 	for _, owner := range tt.State.StagedOwners() {
-		if want := tt.wantOf(owner, p); want.Staged != nil && !h.memory.rejected.has(tt.Name, owner) {
+		if want := tt.wantOf(owner, p); want.Staged != nil && !h.Memory.Rejects(tt.Name, owner) {
 			wants = append(wants, want)
 		}
 	}
-	owners, named := h.memory.absentMembers(h, tt, h.links[p], h.Capacity(tt, h.env.Now()))
+	owners, named := h.absentMembers(tt, h.links[p], h.Capacity(tt, h.env.Now()))
 	for _, owner := range owners {
 		wants = append(wants, tt.wantOf(owner, p))
 	}

@@ -165,7 +165,7 @@ func (tt *Topic) lacksBeginning(u *wire.Update, from wire.ID) bool {
 // Write commits a write of the application, for which it deletes expendable keys if the quota requires that. The caller
 // must have called SignSalvaged and CheckWrite.
 func (h *Holder) Write(tt *Topic, mutations []gossipstate.Mutation, now time.Time) error {
-	if h.MayEvict(tt, mutations) {
+	if tt.Own().MayEvict(h.Quota(tt), mutations) {
 		mutations, _ = h.FitQuota(tt, mutations, now) // the commit reports the error
 	}
 	_, err := h.Commit(tt, mutations, now)
@@ -287,7 +287,7 @@ func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Re
 		if h.access.affectedBy(owner, result) {
 			h.reloadAccess(now)
 		}
-		h.report.memberChanged(h, owner)
+		h.reports.MemberChanged(owner)
 	}
 	h.notify(tt, result.Events, a.Cause)
 	h.runLifetime(now)

@@ -2,6 +2,7 @@ package syncer
 
 import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -100,7 +101,7 @@ func (m *fullSync) nextRequest() error {
 		m.expect(m.takeAnswer)
 	case list != nil:
 		m.claims = !list.Partial
-		m.send(holder.ItemFrames(*list)...)
+		m.send(policy.ItemFrames(*list)...)
 		m.receiveUpdates(download{anyOwner: true, wants: true, then: m.answerWants})
 	default:
 		m.endTopic()

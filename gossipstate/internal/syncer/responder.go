@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -154,7 +155,7 @@ func (m *responder) answerDigests(query *wire.SyncWants) error {
 		return err
 	}
 	answer := func(items []wire.Item) {
-		m.send(holder.ItemFrames(wire.SyncItems{Topic: m.topic, Items: items})...)
+		m.send(policy.ItemFrames(wire.SyncItems{Topic: m.topic, Items: items})...)
 		m.awaitRequest()
 	}
 	if !unstored && !m.storesFirst {

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -137,7 +137,7 @@ func (s *Session) Digests(query *wire.SyncFrame) ([]wire.Item, error) {
 }
 
 // SendItems sends a list in as many frames as it needs.
-func (s *Session) SendItems(list wire.SyncItems) error { return s.sendAll(holder.ItemFrames(list)) }
+func (s *Session) SendItems(list wire.SyncItems) error { return s.sendAll(policy.ItemFrames(list)) }
 
 // ReceiveItems reads the list of items that begins with f.
 func (s *Session) ReceiveItems(f wire.SyncFrame, topic string) (wire.SyncItems, error) {

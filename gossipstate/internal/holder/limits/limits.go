@@ -1,0 +1,102 @@
+// Package limits decides how large one owner's state may be. Each node advertises what it accepts, and the smallest of those limits
+// are every node's quota. The package is pure.
+package limits
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Key is the key on members under which a node advertises the largest state that it accepts of one owner on one topic: entries
+// and bytes, in decimal, separated by a space. The names of features may follow.
+const Key = "node.limits"
+
+// MaxValue is the longest value of Key, in bytes.
+const MaxValue = 64
+
+// The features of a node of a trusted network. One that has Reviews does not name Settles, because release 0.4
+// would then expect it to act on handovers.
+const (
+	Settles       = "settles" // release 0.4
+	Reviews       = "reviews" // see package lifetime
+	featureMemory = "memory=" // followed by the memory budget in KiB
+)
+
+// Encode returns the value of Key, or nil for the base limits without features.
+func Encode(l wire.Limits, trusted bool, memory int) []byte {
+	switch {
+	case trusted:
+		return fmt.Appendf(nil, "%d %d %s %s%d", l.Entries, l.Bytes, Reviews, featureMemory, memory>>10)
+	case l == wire.BaseLimits():
+		return nil
+	}
+	return fmt.Appendf(nil, "%d %d", l.Entries, l.Bytes)
+}
+
+// HasFeature reports whether a value of Key names a feature. An older release replaces the value when it starts.
+func HasFeature(value []byte, feature string) bool {
+	for field := range bytes.FieldsSeq(value) {
+		if string(field) == feature {
+			return true
+		}
+	}
+	return false
+}
+
+// Parse decodes a value of Key, and ignores any further fields. No member can lower the base limits: they apply if the value
+// is absent or malformed, and in place of a smaller number.
+func Parse(value []byte) wire.Limits {
+	fields := strings.SplitN(string(value), " ", 3)
+	if len(fields) < 2 {
+		return wire.BaseLimits()
+	}
+	entries, errEntries := strconv.ParseUint(fields[0], 10, 64)
+	bytes, errBytes := strconv.ParseUint(fields[1], 10, 64)
+	if errEntries != nil || errBytes != nil {
+		return wire.BaseLimits()
+	}
+	return wire.Limits{
+		Entries: int(min(max(entries, wire.MaxEntries), wire.MaxLargeEntries)),
+		Bytes:   int(min(max(bytes, wire.MaxBytes), wire.MaxLargeBytes)),
+	}
+}
+
+// minBudget is the lowest memory budget that another member can impose.
+const minBudget = 1 << 20
+
+// LowerBudget returns the smaller of budget and the memory budget that a value of Key names, in bytes.
+func LowerBudget(budget int, value []byte) int {
+	_, rest, _ := strings.Cut(string(value), " "+featureMemory)
+	digits, _, _ := strings.Cut(rest, " ")
+	kib, err := strconv.Atoi(digits)
+	if err != nil || kib >= budget>>10 {
+		return budget
+	}
+	return min(budget, max(minBudget>>10, kib)<<10)
+}
+
+// Smallest returns the smallest limits among own and the members' values of Key, and the members whose limits are below own.
+func Smallest(self wire.ID, own wire.Limits, members iter.Seq2[wire.ID, []byte]) (smallest wire.Limits, limiting []wire.ID) {
+	if own == wire.BaseLimits() {
+		return own, nil
+	}
+	smallest = own
+	for member, value := range members {
+		if member == self {
+			continue // its value may be from an earlier start
+		}
+		if l := Parse(value); l.Entries < own.Entries || l.Bytes < own.Bytes {
+			smallest = wire.Limits{Entries: min(smallest.Entries, l.Entries), Bytes: min(smallest.Bytes, l.Bytes)}
+			limiting = append(limiting, member)
+		}
+	}
+	return smallest, limiting
+}
+
+// Nearly reports whether four fifths of limit are used.
+func Nearly(used, limit int) bool { return used >= limit-limit/5 }

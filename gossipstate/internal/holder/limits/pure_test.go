@@ -1,0 +1,9 @@
+package limits
+
+import (
+	"testing"
+
+	"github.com/p2pnode/p2pnode/testnet/puretest"
+)
+
+func TestPure(t *testing.T) { puretest.Check(t, ".") }

@@ -1,0 +1,253 @@
+package memory
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file remembers the copies that did not fit, and decides when to request them again.
+
+const (
+	// maxRejected is how many rejected copies are remembered. Peers send any others again.
+	maxRejected = 1024
+	// RejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. The time
+	// starts again if peers still offer the same copy. Guess.
+	RejectedFor = 5 * time.Minute
+	// LackingFor is how long a copy is reported as lacking after its last rejection, unless it is a member's and
+	// still does not fit; see isAbandoned.
+	LackingFor = 3 * RejectedFor
+	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now.
+	// The delay doubles each time, up to RejectedFor. Guess.
+	changedRetry = 5 * time.Second
+)
+
+// lackingCopy is a copy that this node lacks because its memory budget is full.
+type lackingCopy struct {
+	digest  gossipstate.Digest // the newest one that was rejected
+	from    gossipstate.ID
+	at      time.Time
+	seen    time.Time     // when a peer last showed that it has the copy
+	retry   time.Duration // see changedRetry
+	evicted bool          // it was held, and made space for another
+	proven  bool          // the owner is trusted or established; it stays set if the owner stops
+}
+
+// rejectedFor stays well below ForgetAfter. A rejection keeps syncs from finding other versions of the copy, so it must end
+// before isAbandoned concludes that no peer has one.
+func (m *Budget) rejectedFor() time.Duration { return min(RejectedFor, m.ForgetAfter/4) }
+
+// Reject records that the copy under d, which the peer from has offered, does not fit. evicted is set if the node has held it until
+// now. The copy does not count as lacking if its owner's share of those records is used up.
+func (m *Budget) Reject(topic string, d *gossipstate.Digest, from wire.ID, evicted bool, now time.Time) {
+	key := policy.Key{Topic: topic, Owner: d.Owner}
+	m.rejected.add(topic, d, now.Add(m.rejectedFor()))
+	old, known := m.lacking[key]
+	if known && d.Compare(&old.digest) < 0 {
+		m.setSeen(key, now)
+		return
+	}
+	established := m.node.Established(d.Owner)
+	if known || len(m.lacking) < policy.Share(established, maxRejected) {
+		m.exceeded = true
+		m.lacking[key] = lackingCopy{
+			digest: *d, from: from, at: now, seen: now, evicted: evicted,
+			retry: max(old.retry, changedRetry), proven: old.proven || m.Trusted || established,
+		}
+	}
+}
+
+// Rejects reports whether syncs must not request a copy for now.
+func (m *Budget) Rejects(topic string, owner wire.ID) bool { return m.rejected.has(topic, owner) }
+
+// RejectsAny reports whether there is any such copy.
+func (m *Budget) RejectsAny() bool { return len(m.rejected) > 0 }
+
+// Exceeded reports whether the node lacks copies because they do not fit.
+func (m *Budget) Exceeded() bool { return m.exceeded }
+
+// Overwhelmed reports whether the node lacks so many copies that some may not have been recorded.
+func (m *Budget) Overwhelmed() bool { return len(m.lacking) >= maxRejected/2 }
+
+// Lacks reports whether the node lacks state of a topic, and whether more than a flood is the cause. A lacking copy on members
+// affects every topic, since only members' keys are accepted.
+func (m *Budget) Lacks(topic string) (lacks, proven bool) {
+	for key, c := range m.lacking {
+		if key.Topic == wire.Members || key.Topic == topic {
+			lacks, proven = true, proven || c.proven
+		}
+	}
+	return lacks, proven
+}
+
+// LackingOwners lists the owners of the lacking copies, the longest-lived first. unwanted reports whether the node would now refuse
+// a copy for another reason.
+func (m *Budget) LackingOwners(unwanted func(topic string, d *gossipstate.Digest) bool, now time.Time) (owners []wire.ID) {
+	m.pruneLacking(unwanted, now)
+	for _, key := range m.lackingByAge() {
+		owners = append(owners, key.Owner)
+	}
+	return slices.Compact(owners)
+}
+
+// ExpireRejected lets syncs request the copies whose rejection has run out. It first passes those that peers still offer unchanged
+// to decide, which saves the transfer if it rejects them again.
+func (m *Budget) ExpireRejected(decide func(Request, *gossipstate.Digest), now time.Time) {
+	for _, key := range m.lackingByAge() {
+		if r, c := m.rejected[key], m.lacking[key]; r.offered && now.After(r.until) {
+			decide(Request{key, c.from}, &c.digest)
+			m.setSeen(key, c.seen) // no peer has sent it this time
+		}
+	}
+	maps.DeleteFunc(m.rejected, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
+}
+
+// pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
+func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, now time.Time) {
+	maps.DeleteFunc(m.lacking, func(key policy.Key, c lackingCopy) bool {
+		tt := m.topic(key.Topic)
+		switch {
+		case Covers(tt.State, &c.digest):
+			delete(m.rejected, key)
+			return true
+		case c.evicted && now.Sub(c.at) < m.rejectedFor(): // its owner is in quarantine only until its next proof of life
+			return false
+		case unwanted(key.Topic, &c.digest):
+			delete(m.rejected, key) // its owner may be admitted again
+			return true
+		case m.isAbandoned(&c, now):
+			delete(m.rejected, key)
+			return true
+		case m.node.IsMember(key.Owner) && !m.Fits(key.Topic, &c.digest):
+			return false
+		}
+		return now.Sub(c.at) > LackingFor
+	})
+	m.exceeded = len(m.lacking) > 0
+}
+
+// isAbandoned reports whether all nodes that have c have been away for ForgetAfter. Its owner may still be a member:
+// it may have lost c with its disk, and a trusted network keeps a gone owner whose keys nobody can adopt.
+func (m *Budget) isAbandoned(c *lackingCopy, now time.Time) bool {
+	if now.Sub(c.seen) <= m.ForgetAfter {
+		return false
+	}
+	owner := c.digest.Owner
+	if !m.node.IsMember(owner) || m.node.Table.Status(owner) == liveness.Alive {
+		return true
+	}
+	return slices.Contains(m.node.Table.ForgetCandidates(now), owner)
+}
+
+// setSeen records when a peer last had a lacking copy.
+func (m *Budget) setSeen(key policy.Key, at time.Time) {
+	if c, lacking := m.lacking[key]; lacking {
+		c.seen = at
+		m.lacking[key] = c
+	}
+}
+
+// Request is a copy to pull, and the peer that offered it.
+type Request struct {
+	policy.Key
+	From wire.ID
+}
+
+// TakeFitting ends the rejection of as many lacking copies as fit now, those of the longest-lived owners first, and returns
+// them. They are lacking until they have arrived.
+func (m *Budget) TakeFitting() (requests []Request) {
+	free := m.Limit
+	for _, key := range m.lackingByAge() {
+		c, tt := m.lacking[key], m.topic(key.Topic)
+		if !m.rejected.has(key.Topic, key.Owner) || m.excludes(tt, &c.digest) {
+			continue
+		}
+		if growth := max(0, tt.State.Growth(&c.digest)); m.footprintAgainst(tt)+growth <= free {
+			free -= growth
+			delete(m.rejected, key)
+			requests = append(requests, Request{key, c.from})
+		}
+	}
+	return requests
+}
+
+// RetryChanged lets a sync request rejected copies again if the peer offers a newer version than the one that was rejected. Rumors
+// announce the size of each new version, but a node can miss them.
+func (m *Budget) RetryChanged(topic string, offered []wire.Item, now time.Time) {
+	for _, item := range offered {
+		key := policy.Key{Topic: topic, Owner: item.Owner}
+		c, lacking := m.lacking[key]
+		order := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version))
+		if !lacking || order < 0 {
+			continue
+		}
+		if order > 0 && now.Sub(c.at) >= c.retry {
+			c.retry = min(2*c.retry, m.rejectedFor())
+			delete(m.rejected, key)
+		}
+		c.seen = now
+		m.lacking[key] = c
+	}
+}
+
+// lackingByAge lists the lacking copies, those of the longest-lived owners first.
+func (m *Budget) lackingByAge() []policy.Key {
+	return slices.SortedFunc(maps.Keys(m.lacking), func(a, b policy.Key) int {
+		return cmp.Or(cmp.Compare(m.node.Table.Lived(b.Owner), m.node.Table.Lived(a.Owner)), a.Owner.Compare(b.Owner), cmp.Compare(a.Topic, b.Topic))
+	})
+}
+
+// rejectedCopies are copies that did not fit and are not requested for a while. Otherwise every peer would send them in every sync.
+type rejectedCopies map[policy.Key]rejectedCopy
+
+type rejectedCopy struct {
+	item    wire.Item
+	until   time.Time
+	offered bool // a peer has offered item since the rejection
+}
+
+func (r rejectedCopies) add(topic string, d *gossipstate.Digest, until time.Time) {
+	if len(r) < maxRejected || r.has(topic, d.Owner) {
+		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{item: d.Item(), until: until}
+	}
+}
+
+func (r rejectedCopies) has(topic string, owner gossipstate.ID) bool {
+	_, ok := r[policy.Key{Topic: topic, Owner: owner}]
+	return ok
+}
+
+func (r rejectedCopies) hasTopic(topic string) bool {
+	for key := range r {
+		if key.Topic == topic {
+			return true
+		}
+	}
+	return false
+}
+
+// FilterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered. It modifies hashes.
+func (m *Budget) FilterHashes(topic string, k *reconcile.Sketch, hashes []uint64, now time.Time) []uint64 {
+	keys := map[uint64]policy.Key{}
+	for key, c := range m.rejected {
+		if key.Topic == topic {
+			keys[k.Hash(&c.item)] = key
+		}
+	}
+	return slices.DeleteFunc(hashes, func(hash uint64) bool {
+		c, rejected := m.rejected[keys[hash]]
+		if rejected {
+			c.offered = true
+			m.rejected[keys[hash]] = c
+			m.setSeen(keys[hash], now)
+		}
+		return rejected
+	})
+}
