@@ -17,6 +17,9 @@ func exchangeLists(a, b *process) bool {
 	if a.node.isFrozen() || b.node.isFrozen() {
 		return false
 	}
+	if a.node.readsFeed || b.node.readsFeed {
+		return false
+	}
 	a.offerList(b)
 	b.offerList(a)
 	a.refuseNonMember(b)

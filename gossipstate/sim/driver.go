@@ -37,7 +37,7 @@ func (p *process) holderConfig() holder.Config {
 	private := c.Liveness.Trusting || p.s.authority != nil
 	cfg := holder.Config{
 		Self: n.id, Network: Network, Store: diskStore{p}, Tracer: driver{p},
-		Follower: n.follows, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
+		Follower: n.follows, MayRead: n.readsFeed, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync, TombstoneTTL: c.TombstoneTTL, Keep: c.Keep, KeepAfter: c.KeepAfter,
 		Neighbours: policy.NeighboursWanted, MaxMemory: p.s.maxMemory, Liveness: c.Liveness,
 		SketchCells: func(int) int { return reconcile.MinPrefix }, // more would only save CPU time, and cost memory

@@ -93,6 +93,7 @@ type checker struct {
 	forgotten writeSet
 	log       []logLine
 	observe   func([]wire.Entry) // gets the entries of the client's write that is in progress
+	together  bool               // it stands for the writes of several clients
 
 	strict     bool                          // see history_strict_test.go
 	dropped    map[string][]droppedTombstone // by key
@@ -124,7 +125,14 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 			made = append(made, c.record(p.node, m, entries))
 		}
 	}
-	err := c.s.Write(p.node.index, mutations...)
+	var err error
+	valid := false
+	if c.together {
+		valid, err = p.WriteTogether(p.Topic(Main), mutations, c.s.now())
+	}
+	if !valid {
+		err = c.s.Write(p.node.index, mutations...)
+	}
 	c.observe = nil
 	if err != nil {
 		return nil

@@ -65,6 +65,10 @@ func (f *fleet) form() {
 	for _, n := range f.machines {
 		f.grant(n)
 	}
+	if f.machines[len(f.machines)-1].readsFeed {
+		publish, _ := f.editableList().Publish(Main) // the name is valid
+		f.editList(publish)
+	}
 	f.wait(10 * time.Second)
 }
 
@@ -97,6 +101,7 @@ func (f *fleet) settle() {
 	for _, n := range f.holders() {
 		f.checkWriteSpreads(n)
 	}
+	f.checkFeed()
 	f.round++
 }
 
@@ -335,7 +340,7 @@ func (f *fleet) editList(edit []gossipstate.Mutation) {
 
 func (f *fleet) grant(n *node) bool {
 	a := f.editableList()
-	if a == nil || a.Member(n.id) {
+	if a == nil || a.Member(n.id) || n.readsFeed {
 		return false
 	}
 	f.note("", "grant n%d", n.index)

@@ -28,6 +28,7 @@ type historySetup struct {
 	quota        int   // entries of each owner; 0 is the default quota
 	memory       int   // the budget of each node in KiB; 0 is the default
 	followers    int   // how many of the last nodes only read
+	feed         bool  // Main is published, and the followers read it without a grant
 	strict       bool  // the faults are ordinary ones; see history_strict_test.go
 }
 
@@ -88,6 +89,9 @@ func (h keyHistory) String() string {
 	fmt.Fprintln(&b, "nodes:", h.nodes)
 	if h.authority {
 		fmt.Fprintln(&b, "authority: true")
+	}
+	if h.feed {
+		fmt.Fprintln(&b, "feed: true")
 	}
 	if h.strict {
 		fmt.Fprintln(&b, "strict: true")
@@ -151,6 +155,8 @@ func (h *keyHistory) parseSetting(name, value string) (err error) {
 		h.authority, err = strconv.ParseBool(value)
 	case "strict":
 		h.strict, err = strconv.ParseBool(value)
+	case "feed":
+		h.feed, err = strconv.ParseBool(value)
 	case "quota":
 		h.quota, err = strconv.Atoi(value)
 	case "memory":
@@ -179,6 +185,8 @@ func (s historySetup) validate() error {
 		return errors.New("without-topic names a node that does not exist")
 	case s.memory < 0 || s.followers < 0:
 		return errors.New("memory and followers must not be negative")
+	case s.feed && !s.authority:
+		return errors.New("a feed needs an authority")
 	case s.quota < 0:
 		return errors.New("the quota is negative")
 	}

@@ -3,10 +3,15 @@ package sim
 // This file holds all that histories know about the inside of a simulated process.
 
 import (
+	"errors"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -30,6 +35,9 @@ func newHistorySim(setup historySetup) *Sim {
 	}
 	for _, n := range setup.withoutTopic {
 		s.nodes[n].lacksMain = true
+	}
+	for _, n := range s.nodes {
+		n.readsFeed = setup.feed && n.follows
 	}
 	if setup.quota != 0 {
 		s.quota.Entries = setup.quota
@@ -79,3 +87,82 @@ func isShortOfSpace(s *Sim) bool {
 
 // isFreed reports whether r is the withdrawal of a replaced value, which hides nothing.
 func isFreed(r gossipstate.Record) bool { return origin.Of(r.Owner, r.Entry).Ending() == origin.Freed }
+
+func setMain(p *process, tt *holder.Topic) {
+	p.topic[mainTopic], p.tree = &topic{Topic: tt, index: mainTopic}, tt.Tree
+	clear(p.node.said.model[mainTopic])
+}
+
+// leaveMain takes the steps of replica.Replica.LeaveTopic that follow the confirmation.
+func leaveMain(p *process) error {
+	tt, now := p.Topic(Main), p.s.now()
+	if err := p.LeaveTopic(tt, now); err != nil {
+		return err
+	}
+	setMain(p, p.UnloadTopic(tt))
+	p.node.lacksMain, p.node.lost = true, true // peers give its own copy back if it joins again
+	for _, item := range tt.State.Items() {
+		p.Disk.Rewrite(Main, item.Owner)
+	}
+	p.Life.Erase(Main)
+	err := p.Disk.StoreChangedOwn(now)
+	for p.Disk.FlushNow(now); p.batch != nil; {
+		p.writeBatch()
+	}
+	return err
+}
+
+// joinMain takes the steps of replica.Replica.JoinTopic.
+func joinMain(p *process) error {
+	tt, err := p.CreateTopic(Main, p.s.now())
+	if err != nil {
+		return err
+	}
+	setMain(p, tt)
+	p.node.lacksMain = false
+	restore := func(c store.Copy) error { return p.Restore(tt, &c) }
+	return errors.Join(p.LoadNotes(Main), diskStore{p}.Load(Main, restore), p.LoadRecords(tt), p.JoinTopic(tt, p.s.now()))
+}
+
+// readFeed runs one feed stream, which takes no time.
+func readFeed(reader, member *process) error {
+	hello := &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: Main}}}
+	answers, err := member.AnswerReader(&wire.SyncFrame{Hello: hello}, member.s.now())
+	if err != nil {
+		return err
+	}
+	s := reader.NewSync(member.Self)
+	err = syncer.GreetFeed(s).Receive(answers[0])
+	for m := syncer.ReadFeed(s); err == nil; {
+		requests, step := m.Next()
+		for _, request := range requests {
+			if answers, err = member.AnswerReader(request, member.s.now()); err != nil {
+				return err
+			}
+		}
+		switch step {
+		case syncer.Finished:
+			return nil
+		case syncer.Decide:
+			err = m.Decide()
+		default:
+			err, answers = takeFeedFrame(reader, s, m, answers[0]), answers[1:]
+		}
+	}
+	return err
+}
+
+func takeFeedFrame(reader *process, s *holder.Sync, m *syncer.Machine, f *wire.SyncFrame) error {
+	if err := m.Receive(f); err != nil || f.Update == nil {
+		return err
+	}
+	domain := reader.Topic(Main).Domain
+	if f.Update.Topic == wire.Members {
+		domain = public.Domain(Network)
+	}
+	verified, err := wire.Verify(domain, f.Update.Update)
+	if err != nil {
+		return err
+	}
+	return s.Take(f.Update, &verified, true)
+}

@@ -112,6 +112,13 @@ var operationKinds = []operationKind{
 		draw:  func(g *generator, _ *node, o *operation) { o.count, o.duration = 100+g.rng.IntN(60), day },
 		apply: func(f *fleet, n *node, o operation) bool { return f.writeSessions(n, o.count, o.duration) },
 	},
+	nodeOperation("leave", 0, (*fleet).leave),
+	nodeOperation("join", 0, (*fleet).join),
+	nodeOperation("serve", 0, (*fleet).serve),
+	{
+		name: "write-together", usage: "NODE CHANGE...",
+		apply: func(f *fleet, n *node, o operation) bool { return f.writeTogether(n, o.changes) },
+	},
 	{
 		name: "wait", usage: "DURATION",
 		apply: func(f *fleet, _ *node, o operation) bool {

@@ -23,7 +23,7 @@ func TestVariantsOfStoredHistories(t *testing.T) {
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
-		if h := mustParseHistory(t, string(text)); h.memory == 0 && h.nodes < 10 {
+		if h := mustParseHistory(t, string(text)); h.memory == 0 && h.nodes < 10 && !h.feed {
 			small = append(small, h)
 		}
 	}

@@ -147,6 +147,7 @@ func (p *process) afterEvent() {
 		p.s.Vanish(p.node.index)
 		return
 	}
+	p.SealAccess(p.s.now())
 	p.CheckAdmitted(p.s.now())
 	p.checkComplete()
 	p.runEngine()
