@@ -28,7 +28,7 @@ func (m *Machine) HasUpdates() bool { return len(m.upload.wants) > 0 }
 func (m *Machine) NextUpdates() (updates []wire.SyncUpdate) {
 	u := &m.upload
 	if !u.prioritized {
-		u.prioritized = true
+		u.prioritized, u.wants = true, slices.Clone(u.wants) // the simulator shares frames between both sides
 		m.sync.Prioritize(m.topic, u.wants)
 	}
 	updates, u.wants = m.sync.Answers(m.topic, u.wants, policy.MaxUpdate, u.once)
