@@ -16,19 +16,10 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
-)
-
-// Environment variables that are no settings of config.toml.
-const (
-	envHome      = "P2PNODE_HOME"
-	envConfig    = "P2PNODE_CONFIG"
-	envAPI       = "P2PNODE_API"
-	envTokenFile = "P2PNODE_TOKEN_FILE"
-	envLockName  = "P2PNODE_LOCK_NAME" // this one and the next are set by lock run for its command
-	envLockToken = "P2PNODE_LOCK_TOKEN"
 )
 
 // requestTimeout is how long a command that asks one question waits for its answer, unless --timeout says otherwise.
@@ -77,7 +68,7 @@ func (a *app) paths() (node.Paths, error) {
 		}
 		return node.HomePaths(home)
 	}
-	if home := firstOf(a.home, os.Getenv(envHome)); home != "" {
+	if home := firstOf(a.home, os.Getenv(config.EnvHome)); home != "" {
 		return node.HomePaths(home)
 	}
 	return a.defaultPaths()
@@ -86,7 +77,7 @@ func (a *app) paths() (node.Paths, error) {
 // namedAPI returns the address that --api or P2PNODE_API names, or "" if the node is selected by its home.
 func (a *app) namedAPI() string {
 	if a.api == "" && a.node == "" && a.home == "" {
-		return os.Getenv(envAPI)
+		return os.Getenv(config.EnvAPI)
 	}
 	return a.api
 }
@@ -106,7 +97,7 @@ func (a *app) apiAddr() (string, error) {
 	}
 	// A node writes where its API is into its lock file, since its configuration may put it anywhere.
 	if info, err := node.ReadLock(p.Data); err == nil && info.API != "" {
-		if info.API == apiOff {
+		if info.API == config.APIOff {
 			return "", node.NewError(node.CodeAPINotRunning, nil, "the node in "+p.Data+" was started without an API (api.listen = \"off\")", "")
 		}
 		return info.API, nil
@@ -140,7 +131,7 @@ func (a *app) client() (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	token, err := readToken(os.Getenv(envTokenFile))
+	token, err := readToken(os.Getenv(config.EnvTokenFile))
 	return c.WithTopic(a.topic).WithToken(token), err
 }
 
@@ -275,7 +266,7 @@ func (d *duration) String() string {
 }
 
 func (d *duration) Set(s string) error {
-	v, err := parseDuration(s)
+	v, err := config.ParseDuration(s)
 	if err != nil {
 		return err
 	}

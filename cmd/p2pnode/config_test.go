@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -19,7 +20,7 @@ import (
 func load(t *testing.T, file string, env map[string]string, args ...string) (node.Config, string, error) {
 	t.Helper()
 	for _, pair := range os.Environ() {
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, envPrefix) {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, config.EnvPrefix) {
 			t.Setenv(name, "")
 		}
 	}
@@ -31,7 +32,7 @@ func load(t *testing.T, file string, env map[string]string, args ...string) (nod
 	var errs bytes.Buffer
 	a := &app{err: &errs, home: home}
 	flags := pflag.NewFlagSet("run", pflag.ContinueOnError)
-	addConfigFlags(flags)
+	config.AddFlags(flags)
 	require.NoError(t, flags.Parse(args))
 	cfg, err := a.loadConfig("", flags)
 	return cfg, errs.String(), err
@@ -102,7 +103,7 @@ func TestSettingsAreFoundWhereTheyStand(t *testing.T) {
 		"\n[node.tags]\na = \"1\"\n":          2,
 		"node.name = \"x\"\nnode.tags = {}\n": 2,
 	} {
-		require.Equal(t, line, linesOf([]byte(file))["node.tags"], file)
+		require.Equal(t, line, config.LinesOf([]byte(file))["node.tags"], file)
 	}
 }
 
@@ -147,11 +148,11 @@ func TestNothingSaidIsTheDefault(t *testing.T) {
 // The file that init writes says the defaults: with every line active it means the same as without it.
 func TestFreshConfigIsTheDefaults(t *testing.T) {
 	for _, profile := range []string{node.ProfileLocal, node.ProfileLAN, node.ProfileWAN} {
-		text := freshConfig(profile)
+		text := config.FreshFile(profile)
 		all := strings.ReplaceAll(text[strings.IndexByte(text, '\n')+1:], "\n# ", "\n")
 		var keys []string
-		for _, s := range settings() {
-			keys = append(keys, s.key)
+		for _, s := range config.Settings() {
+			keys = append(keys, s.Key)
 		}
 		for file, explicit := range map[string][]string{text: {"profile"}, all: keys} {
 			cfg, _, err := load(t, file, nil)
@@ -160,10 +161,10 @@ func TestFreshConfigIsTheDefaults(t *testing.T) {
 			want.DataDir, want.API.Listen, want.Explicit = cfg.DataDir, cfg.API.Listen, explicit
 			require.Equal(t, want, cfg)
 		}
-		for _, s := range settings() {
-			name := s.key[strings.LastIndexByte(s.key, '.')+1:]
-			require.Regexp(t, "(?m)^("+name+"|"+s.key+") = ", all)
-			require.NotEmpty(t, s.tag.Get("help"), s.key)
+		for _, s := range config.Settings() {
+			name := s.Key[strings.LastIndexByte(s.Key, '.')+1:]
+			require.Regexp(t, "(?m)^("+name+"|"+s.Key+") = ", all)
+			require.NotEmpty(t, s.Tag.Get("help"), s.Key)
 		}
 	}
 }
@@ -172,7 +173,7 @@ func TestConsulPrefixesAreAList(t *testing.T) {
 	cfg, _, err := load(t, `consul.kv = ["app/", "web/"]`, nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"app/", "web/"}, cfg.Consul.KV.Items())
-	require.Equal(t, `["app/", "web/"]`, tomlValue(reflect.ValueOf(cfg.Consul.KV)))
+	require.Equal(t, `["app/", "web/"]`, config.TOMLValue(reflect.ValueOf(cfg.Consul.KV)))
 	for list, want := range map[string]string{`["my app/"]`: "a space or a comma", `[""]`: "empty prefix", `["app/*"]`: "must be a prefix"} {
 		_, _, err := load(t, "consul.kv = "+list, nil)
 		require.ErrorContains(t, err, want)
@@ -188,7 +189,7 @@ func TestLikelyKey(t *testing.T) {
 		"gossip.max_peers": "network.max_peers",
 		"colour":           "",
 	} {
-		require.Equal(t, want, likelyKey(wrong), wrong)
+		require.Equal(t, want, config.LikelyKey(wrong), wrong)
 	}
 }
 
@@ -199,16 +200,16 @@ func TestVariablesOfLockRunAreKnown(t *testing.T) {
 }
 
 func TestOnlyListsOfPeersHaveComments(t *testing.T) {
-	byKey := map[string]setting{}
-	for _, s := range settings() {
-		byKey[s.key] = s
+	byKey := map[string]config.Setting{}
+	for _, s := range config.Settings() {
+		byKey[s.Key] = s
 	}
-	for _, key := range peerLists {
-		got, err := byKey[key].parse("# two seeds\na:1 [::1]:2 # in the office\n")
+	for _, key := range []string{"network.bootstrap", "network.static_relays", "network.rendezvous"} {
+		got, err := byKey[key].Parse("# two seeds\na:1 [::1]:2 # in the office\n")
 		require.NoError(t, err)
 		require.Equal(t, []string{"a:1", "[::1]:2"}, got, key)
 	}
-	got, err := byKey["network.topics"].parse("a#b")
+	got, err := byKey["network.topics"].Parse("a#b")
 	require.NoError(t, err)
 	require.Equal(t, []string{"a#b"}, got)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -41,25 +42,25 @@ The command changes nothing and opens no port, so it can run beside the node. It
 					Schema  string `json:"schema"`
 					File    string `json:"file"` // "" if there is none
 					Profile string `json:"profile"`
-				}{"p2pnode.config-check/v1", from.name, cfg.Profile})
+				}{"p2pnode.config-check/v1", from.File(), cfg.Profile})
 			case a.quiet:
-			case from.name == "":
+			case from.File() == "":
 				a.printf("the configuration is valid (profile %s, no configuration file)\n", cfg.Profile)
 			default:
-				a.printf("%s is valid (profile %s)\n", plain(from.name), cfg.Profile)
+				a.printf("%s is valid (profile %s)\n", plain(from.File()), cfg.Profile)
 			}
 			return nil
 		},
 	}
 	c.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
-	addConfigFlags(c.Flags())
+	config.AddFlags(c.Flags())
 	return c
 }
 
 // checkFiles reads the files that a node with a valid configuration would read at its start.
 func checkFiles(cfg *node.Config) error {
 	err := cfg.CheckFiles()
-	if cfg.API.Listen != apiOff {
+	if cfg.API.Listen != config.APIOff {
 		server := apiConfig(cfg)
 		err = errors.Join(err, server.CheckFiles())
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -219,22 +220,22 @@ func (a *app) addLocal(b *bundle) {
 // publicSettings returns all settings as TOML values. It cuts the arguments off commands, because they may hold secrets.
 func publicSettings(cfg node.Config) map[string]string {
 	all := map[string]string{}
-	add := func(prefix string, table reflect.Value, settings []setting) {
+	add := func(prefix string, table reflect.Value, settings []config.Setting) {
 		for _, s := range settings {
-			v := valueOf(table, s.key)
+			v := config.ValueOf(table, s.Key)
 			switch {
-			case strings.HasSuffix(s.key, "command"):
+			case strings.HasSuffix(s.Key, "command"):
 				v = v.Slice(0, min(1, v.Len()))
-			case s.key == "check_http", prefix != "" && (s.key == "tags" || s.key == "meta"): // those of a service can hold credentials
+			case s.Key == "check_http", prefix != "" && (s.Key == "tags" || s.Key == "meta"): // those of a service can hold credentials
 				continue
 			}
-			all[prefix+s.key] = s.shown(v)
+			all[prefix+s.Key] = s.Shown(v)
 		}
 	}
-	add("", reflect.ValueOf(cfg), settings())
-	for _, key := range tableLists {
-		for i, table := range valueOf(reflect.ValueOf(cfg), key).Seq2() {
-			add(fmt.Sprintf("%s[%d].", key, i.Int()+1), table, tableSettings(key, ""))
+	add("", reflect.ValueOf(cfg), config.Settings())
+	for _, key := range config.TableLists {
+		for i, table := range config.ValueOf(reflect.ValueOf(cfg), key).Seq2() {
+			add(fmt.Sprintf("%s[%d].", key, i.Int()+1), table, config.TableSettings(key, ""))
 		}
 	}
 	return all

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -63,7 +64,7 @@ Exit codes:` + exitCodeList(),
 				for _, e := range node.Explanations() {
 					codes = append(codes, e.Code)
 				}
-				return node.NewError(node.CodeNotFound, nil, "no error code \""+plain(args[0])+"\""+didYouMean(args[0], codes), "'p2pnode errors' lists all codes")
+				return node.NewError(node.CodeNotFound, nil, "no error code \""+plain(args[0])+"\""+display.DidYouMean(args[0], codes), "'p2pnode errors' lists all codes")
 			}
 			if a.json {
 				return a.writeJSON(explanation{e.Code, e.Exit, e.Text})

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -70,7 +71,7 @@ func readToken(path string) (string, error) {
 	}
 	text, err := input.ReadFile(path, maxTokenFile)
 	if err != nil {
-		return "", node.NewError(node.CodeBadUsage, err, envTokenFile+": "+err.Error(), "")
+		return "", node.NewError(node.CodeBadUsage, err, config.EnvTokenFile+": "+err.Error(), "")
 	}
 	token := strings.TrimSpace(string(text))
 	lines := slices.DeleteFunc(strings.Split(token, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
@@ -83,6 +84,6 @@ func readToken(path string) (string, error) {
 	default:
 		return token, nil
 	}
-	return "", node.NewError(node.CodeBadUsage, nil, envTokenFile+": "+plain(path)+" "+problem,
+	return "", node.NewError(node.CodeBadUsage, nil, config.EnvTokenFile+": "+plain(path)+" "+problem,
 		"the file must hold only the token, as text on one line; the node's api.token_file is a different file")
 }

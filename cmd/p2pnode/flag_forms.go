@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
@@ -96,3 +97,17 @@ type typedFlag struct {
 }
 
 func (f typedFlag) Set(text string) error { return f.set(text) }
+
+// addTagFlag adds the repeatable filter --tag NAME[=VALUE] to c. Parsing the command line fills the returned map, and appends the names
+// that may have any value to anyValue.
+func addTagFlag(c *cobra.Command, anyValue *[]string, usage string) map[string]string {
+	f := config.TagFlag{}
+	c.Flags().Var(typedFlag{f, func(text string) error {
+		if name := strings.TrimSpace(text); name != "" && !strings.Contains(name, "=") {
+			*anyValue = append(*anyValue, name)
+			return nil
+		}
+		return f.Set(text)
+	}}, "tag", usage+" (repeatable: all must match)")
+	return f
+}

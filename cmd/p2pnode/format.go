@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/text"
 
-	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 )
 
 // none stands in a table for what is not known or not there.
@@ -46,53 +45,10 @@ func shortID(id string) string {
 // shortHash is a hash as tables show it.
 func shortHash(h string) string { return shortID(h) }
 
-// plain makes text from elsewhere safe to show on one line. It writes invalid UTF-8 and unprintable characters, such as those of
-// a terminal's escape sequences, as \x1b and the like.
-func plain(s string) string {
-	if rest := s[printableASCII(s):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, unprintable) {
-		return s
-	}
-	return escape(strings.ReplaceAll(s, `\`, `\\`), unprintable)
-}
-
-// printableASCII returns the length of the longest prefix of s that is printable ASCII. Such text needs no look at Unicode's tables.
-func printableASCII(s string) int {
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] > '~' {
-			return i
-		}
-	}
-	return len(s)
-}
-
-// plainLines is plain for text that may keep its tabs and its LF or CRLF line ends.
-func plainLines(s string) string {
-	lines := strings.Split(s, "\r\n")
-	for i, line := range lines {
-		lines[i] = escape(line, func(r rune) bool { return r != '\n' && r != '\t' && unprintable(r) })
-	}
-	return strings.Join(lines, "\r\n")
-}
-
-// escape writes invalid UTF-8 and the selected characters of s as Go escape sequences.
-func escape(s string, selected func(rune) bool) string {
-	var b strings.Builder
-	for s != "" {
-		r, n := utf8.DecodeRuneInString(s)
-		if selected(r) || r == utf8.RuneError && n == 1 {
-			b.WriteString(strings.Trim(strconv.QuoteToASCII(s[:n]), `"`))
-		} else {
-			b.WriteString(s[:n])
-		}
-		s = s[n:]
-	}
-	return b.String()
-}
-
 // escapeJSON writes the unprintable characters in the strings of compact JSON as \u202e and the like.
 func escapeJSON(text []byte) (out []byte) {
 	for _, r := range string(text) {
-		if r != '\n' && unprintable(r) {
+		if r != '\n' && display.Unprintable(r) {
 			out = fmt.Appendf(out, `\u%04x`, r)
 		} else {
 			out = utf8.AppendRune(out, r)
@@ -111,9 +67,6 @@ func shellWord(s string) string {
 	}
 	return plain("'" + strings.ReplaceAll(s, "'", `'\''`) + "'")
 }
-
-// unprintable reports whether r can control a terminal or reorder the text around it. Joiners and no-break spaces are ordinary text.
-func unprintable(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // cell is plain text of at most width runes; none for the empty string.
 func cell(s string, width int) string {
@@ -230,14 +183,5 @@ func share(done, total uint64) string {
 	return fmt.Sprintf("%.1f %%", percent)
 }
 
-// parseDuration reads a duration above zero with its unit.
-func parseDuration(s string) (time.Duration, error) {
-	d, err := input.Duration(s)
-	if err != nil {
-		return 0, err
-	}
-	if d <= 0 {
-		return 0, errors.New("must be above zero")
-	}
-	return d, nil
-}
+// plain is short for display.Plain, which nearly all output needs.
+func plain(s string) string { return display.Plain(s) }

@@ -11,6 +11,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -117,11 +118,11 @@ func TestEdits(t *testing.T) {
 	}{
 		{"", "", 0}, {"", "abc", 3}, {"members", "members", 0}, {"memebrs", "members", 1}, {"bootsrap", "bootstrap", 1}, {"kitten", "sitting", 3},
 	} {
-		require.Equal(t, c.want, edits(c.a, c.b), "%s %s", c.a, c.b)
-		require.Equal(t, c.want, edits(c.b, c.a), "%s %s", c.b, c.a)
+		require.Equal(t, c.want, display.Edits(c.a, c.b), "%s %s", c.a, c.b)
+		require.Equal(t, c.want, display.Edits(c.b, c.a), "%s %s", c.b, c.a)
 	}
-	require.Equal(t, "", closest("frobnicate", []string{"run", "status"}))
-	require.Equal(t, "rm", closest("rn", []string{"rm", "list"}))
+	require.Equal(t, "", display.Closest("frobnicate", []string{"run", "status"}))
+	require.Equal(t, "rm", display.Closest("rn", []string{"rm", "list"}))
 }
 
 func TestTablesLineUp(t *testing.T) {

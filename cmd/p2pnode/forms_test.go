@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -109,11 +111,11 @@ func TestTheArgumentsOfACommandAreNotSplit(t *testing.T) {
 }
 
 func FuzzReadTOML(f *testing.F) {
-	for _, text := range []string{freshConfig("lan"), "node.tags = {a.b = 1}", "handler = [{on = 1}]\n[log]", "[[handler]]\n[handler.on]", "[[log]]", "a = \n"} {
+	for _, text := range []string{config.FreshFile("lan"), "node.tags = {a.b = 1}", "handler = [{on = 1}]\n[log]", "[[handler]]\n[handler.on]", "[[log]]", "a = \n"} {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if _, err := readTOML("config.toml", text); err != nil {
+		if _, err := config.ReadTOML("config.toml", text); err != nil {
 			require.Equal(t, node.ExitUsage, node.ExitCode(err))
 		}
 	})
@@ -186,8 +188,8 @@ func TestAClientsTokenFile(t *testing.T) {
 func TestOnlyControlAndBidiCharactersAreEscaped(t *testing.T) {
 	const ordinary = "5\u00a0km نامه\u200cها 👩\u200d💻 \\"
 	require.Equal(t, ordinary, plain(ordinary))
-	require.Equal(t, ordinary+"\r\n\ta\n", plainLines(ordinary+"\r\n\ta\n"))
-	require.Equal(t, `a\rb\x1b[2J\u009b\u202e\xe9`, plainLines("a\rb\x1b[2J\u009b\u202e\xe9"))
+	require.Equal(t, ordinary+"\r\n\ta\n", display.PlainLines(ordinary+"\r\n\ta\n"))
+	require.Equal(t, `a\rb\x1b[2J\u009b\u202e\xe9`, display.PlainLines("a\rb\x1b[2J\u009b\u202e\xe9"))
 	require.False(t, isBinary("caf\xe9\r\n"))
 	require.False(t, isBinary("\x1b[1mbold"))
 	require.True(t, isBinary("\x89PNG\r\n\x1a\n"))

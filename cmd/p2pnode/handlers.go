@@ -7,14 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node/api"
 )
-
-// handlerExample is shown in the help and in a fresh config.toml.
-const handlerExample = `[[handler]]
-on = "query:uptime"   # or broadcast:NAME, member:STATUS, state:PREFIX
-command = ["uptime"]  # the program and its arguments; the payload is its standard input
-from = ["*"]          # peer IDs that may trigger it besides this node; "*": anybody`
 
 func (a *app) handlersCommand() *cobra.Command {
 	return &cobra.Command{
@@ -23,7 +18,7 @@ func (a *app) handlersCommand() *cobra.Command {
 		Long: `List the handlers of the node, with their counters since it started. A handler runs a program on broadcast events, queries,
 member changes or state changes. To add one, put a table like this into config.toml and run 'p2pnode reload':
 
-` + handlerExample + `
+` + config.HandlerExample + `
 
 DENIED counts triggers from peers that from does not allow. MISSED counts gaps, and triggers that were dropped or given up.`,
 		Args: exactArgs(),

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
@@ -62,7 +63,7 @@ func (a *app) testnetCommandLine(subcommand string) string {
 
 // runningTestnetHint returns advice for a command that selects no node while the default testnet is running, and otherwise "".
 func (a *app) runningTestnetHint() string {
-	if firstOf(a.namedAPI(), a.node, a.home, os.Getenv(envHome)) != "" {
+	if firstOf(a.namedAPI(), a.node, a.home, os.Getenv(config.EnvHome)) != "" {
 		return ""
 	}
 	nodes, _ := testnet.List(testnet.Options{}) // usually there is no testnet

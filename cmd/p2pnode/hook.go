@@ -10,29 +10,30 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // commandEnv returns this process's environment, changed so that p2pnode commands select the same node from any directory.
 func (a *app) commandEnv() ([]string, error) {
-	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, envAPI+"=") })
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, config.EnvAPI+"=") })
 	if addr := a.namedAPI(); addr != "" {
 		if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 			addr = "unix:" + absolutePath(path)
 		}
-		env = append(env, envAPI+"="+addr)
+		env = append(env, config.EnvAPI+"="+addr)
 	}
 	// The default directories are found again without a variable, and are not one home.
-	if firstOf(a.node, a.home, os.Getenv(envHome)) != "" {
+	if firstOf(a.node, a.home, os.Getenv(config.EnvHome)) != "" {
 		paths, err := a.paths()
 		if err != nil {
 			return nil, err
 		}
-		env = append(env, envHome+"="+absolutePath(paths.Data))
+		env = append(env, config.EnvHome+"="+absolutePath(paths.Data))
 	}
-	if file := os.Getenv(envTokenFile); file != "" {
-		env = append(env, envTokenFile+"="+absolutePath(file))
+	if file := os.Getenv(config.EnvTokenFile); file != "" {
+		env = append(env, config.EnvTokenFile+"="+absolutePath(file))
 	}
 	return env, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -37,7 +38,7 @@ With the deb or the rpm installed, 'sudo p2pnode init' creates the identity of t
 			if newIdentity && (force || profile != "") {
 				return usageError("--new-identity keeps the configuration, so it cannot be combined with --force or --profile")
 			}
-			config := firstOf(a.config, os.Getenv(envConfig))
+			config := firstOf(a.config, os.Getenv(config.EnvConfig))
 			service, installed := servicePaths()
 			forService := installed && firstOf(config, service.Config) == service.Config
 			a.ownsFiles = !forService
@@ -99,7 +100,7 @@ func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 	}
 	var madeConfig bool
 	if !o.service {
-		if madeConfig, err = writeNew(paths.Config, freshConfig(o.profile)); err != nil {
+		if madeConfig, err = writeNew(paths.Config, config.FreshFile(o.profile)); err != nil {
 			return err
 		}
 	}

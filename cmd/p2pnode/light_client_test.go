@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/client"
 )
@@ -16,8 +17,8 @@ import (
 func TestLightClientSelectsTheSameNode(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("HOME", dir)
-	t.Setenv(envHome, dir+"/from-env")
-	t.Setenv(envTokenFile, "")
+	t.Setenv(config.EnvHome, dir+"/from-env")
+	t.Setenv(config.EnvTokenFile, "")
 	for _, name := range []string{".p2pnode-testnet/default", ".p2pnode-testnet/x", "default", "x"} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, name, "n1"), 0o700))
 		plan := []byte(`{"nodes": [{"name": "n1", "port": 20000}]}`)
@@ -28,7 +29,7 @@ func TestLightClientSelectsTheSameNode(t *testing.T) {
 	defer release()
 
 	for _, env := range []struct{ api, testnets string }{{}, {"unix:" + dir + "/env", dir}} {
-		t.Setenv(envAPI, env.api)
+		t.Setenv(config.EnvAPI, env.api)
 		t.Setenv("P2PNODE_TESTNET_DIR", env.testnets)
 		for _, cfg := range []client.Config{
 			{}, {Home: dir}, {Home: dir + "/locked"}, {Node: "n1", Home: dir}, {Node: "x/n1"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
@@ -168,7 +169,7 @@ func (a *app) awaitLock(ctx context.Context, client *api.Client, name string, o 
 // lockEnv returns the variables that describe a lease. Within a handler or a watch, those of the outer event stay.
 func lockEnv(name string, lease *consensus.Lease) []string {
 	token := strconv.FormatUint(lease.Token(), 10)
-	env := []string{envLockName + "=" + name, envLockToken + "=" + token}
+	env := []string{config.EnvLockName + "=" + name, config.EnvLockToken + "=" + token}
 	if outer := os.Getenv("P2PNODE_EVENT"); outer == "" || outer == "lock" {
 		env = append(env, program.EventEnv("lock", name, token, "")...)
 	}

@@ -2,16 +2,13 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
-	golog "github.com/ipfs/go-log/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -69,107 +66,12 @@ func (a *app) showLogLevels(levels api.LogLevels) error {
 		return nil
 	}
 	t := a.table("SUBSYSTEM", "LEVEL")
-	t.row(ownLogger, plain(levels.Node))
+	t.row(logging.OwnLogger, plain(levels.Node))
 	for _, name := range slices.Sorted(maps.Keys(levels.Subsystems)) {
-		if name != ownLogger {
+		if name != logging.OwnLogger {
 			t.row(plain(name), plain(levels.Subsystems[name]))
 		}
 	}
 	t.row("(all others)", plain(levels.Libraries))
 	return t.write()
-}
-
-// maxSubsystemName bounds the name of a subsystem, in bytes. The longest in the libraries has about 30.
-const maxSubsystemName = 64
-
-// logLevels controls the levels of the process's log. It is safe for concurrent use.
-type logLevels struct {
-	format golog.LogFormat
-
-	mu         sync.Mutex
-	configured levelSet
-	current    levelSet
-}
-
-// levelSet holds the arguments of gologConfig. Its map is replaced, never modified.
-type levelSet struct {
-	own   golog.LogLevel
-	rest  *golog.LogLevel
-	named map[string]golog.LogLevel
-}
-
-// configure sets log.level and discards the changes made at run time.
-func (l *logLevels) configure(level string) error {
-	own, err := parseLogLevel(level)
-	if err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.configured.own = own
-	l.apply(l.configured)
-	return nil
-}
-
-func (l *logLevels) apply(s levelSet) {
-	l.current = s
-	setup := gologConfig(s.own, s.rest, s.named)
-	setup.Format = l.format
-	golog.SetupLogging(setup)
-}
-
-// change implements api.Process.LogLevels.
-func (l *logLevels) change(c api.LogLevelChange) (api.LogLevels, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if c.Reset || c.Level != "" || len(c.Subsystems) > 0 {
-		base := l.current
-		if c.Reset {
-			base = l.configured
-		}
-		next, err := base.with(c)
-		if err != nil {
-			return api.LogLevels{}, err
-		}
-		l.apply(next)
-	}
-	return l.current.shown(), nil
-}
-
-// with returns s after a change. A level without a name replaces the node's level, however that was set.
-func (s levelSet) with(c api.LogLevelChange) (_ levelSet, err error) {
-	s.named = maps.Clone(s.named)
-	if c.Level != "" {
-		if s.own, err = parseLogLevel(c.Level); err != nil {
-			return s, err
-		}
-		s.rest = nil
-		delete(s.named, ownLogger)
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.Subsystems)) {
-		if name == "" || name == "*" || len(name) > maxSubsystemName {
-			return s, node.NewError(node.CodeValidation, nil, fmt.Sprintf("%.64q is not the name of a subsystem", name), "use a name such as p2pnode, dht or pubsub")
-		}
-		if s.named[name], err = parseLogLevel(c.Subsystems[name]); err != nil {
-			return s, err
-		}
-	}
-	return s, nil
-}
-
-func (s levelSet) shown() api.LogLevels {
-	setup := gologConfig(s.own, s.rest, s.named)
-	levels := api.LogLevels{Node: setup.SubsystemLevels[ownLogger].String(), Libraries: setup.Level.String(), Subsystems: map[string]string{}}
-	for name, level := range s.named {
-		levels.Subsystems[name] = level.String()
-	}
-	return levels
-}
-
-func parseLogLevel(text string) (golog.LogLevel, error) {
-	name := input.Level(text)
-	if !slices.Contains([]string{"debug", "info", "warn", "error"}, name) {
-		return 0, node.NewError(node.CodeValidation, nil, fmt.Sprintf("log level %.16q: must be debug, info, warn or error", text), "")
-	}
-	return golog.Parse(name)
 }

@@ -9,38 +9,11 @@ import (
 	"testing"
 	"time"
 
-	golog "github.com/ipfs/go-log/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/node"
 )
-
-func TestLogLevels(t *testing.T) {
-	debug, info, warn, errs := golog.LevelDebug, golog.LevelInfo, golog.LevelWarn, golog.LevelError
-	for _, c := range []struct {
-		flag           golog.LogLevel
-		env            string
-		own, dht, rest golog.LogLevel
-	}{
-		{info, "", info, errs, errs},
-		{debug, "", debug, debug, debug},
-		{info, "dht=debug", info, debug, errs},
-		{info, "debug", debug, debug, debug},
-		{info, "warn,dht=DEBUG", info, debug, warn},
-		{debug, "error", debug, errs, errs},
-		{debug, "dht=error", debug, errs, debug},
-		{info, "p2pnode=warn", warn, errs, errs},
-		{info, "loud,,swarm2=,dht=info", info, info, errs},
-	} {
-		rest, named := parseGologLevel(c.env)
-		cfg := gologConfig(c.flag, rest, named)
-		dht, ok := cfg.SubsystemLevels["dht"]
-		if !ok {
-			dht = cfg.Level
-		}
-		require.Equal(t, []golog.LogLevel{c.own, c.dht, c.rest}, []golog.LogLevel{cfg.SubsystemLevels[ownLogger], dht, cfg.Level}, "%+v", c)
-	}
-}
 
 // debugLoggers runs a node that joins a seed, until each wanted logger has written a debug line. It returns all loggers that wrote one,
 // and fails if a line is not JSON.
@@ -75,7 +48,7 @@ func debugLoggers(t *testing.T, level, env string, want ...string) map[string]bo
 }
 
 func TestDebugLogIncludesTheLibraries(t *testing.T) {
-	debugLoggers(t, "debug", "", "pubsub", "pubsub/rpc", "swarm2", "dht", ownLogger)
+	debugLoggers(t, "debug", "", "pubsub", "pubsub/rpc", "swarm2", "dht", logging.OwnLogger)
 }
 
 func TestGologLevelSelectsSubsystems(t *testing.T) {

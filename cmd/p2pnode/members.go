@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -55,7 +56,7 @@ the members that match before or after the change. If the node restarts, the wat
 		RunE: func(c *cobra.Command, args []string) error {
 			var tags []string
 			for _, value := range filter.tags {
-				tags = append(tags, splitTags(value)...)
+				tags = append(tags, config.SplitTags(value)...)
 			}
 			filter.tags = tags
 			var argv []string

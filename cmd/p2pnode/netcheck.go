@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -61,7 +62,7 @@ The exit code is 5 if no peer can connect to the node, even through a relay. 'p2
 // hostFlags are the flags of run that are settings of a host. --api is not: here it says where a node answers.
 func hostFlags() *pflag.FlagSet {
 	all, hosts := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
-	addConfigFlags(all)
+	config.AddFlags(all)
 	all.VisitAll(func(f *pflag.Flag) {
 		if f.Name != "api" {
 			hosts.AddFlag(f)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/input"
@@ -89,7 +90,7 @@ func (a *app) query(ctx context.Context, c *api.Client, name string, payload []b
 		}
 	}
 	if sum.Targets == 0 {
-		return node.NewError(node.CodeUnknownMember, nil, "no target has the tags "+plain(strings.Join(append(tagPairs(o.Tags), o.HasTags...), " ")), a.next("members"))
+		return node.NewError(node.CodeUnknownMember, nil, "no target has the tags "+plain(strings.Join(append(config.TagPairs(o.Tags), o.HasTags...), " ")), a.next("members"))
 	}
 	if sum.Answered == sum.Targets {
 		a.note("%d of %s answered in %s", sum.Answered, count(sum.Targets, "member"), short(seconds(sum.Seconds)))

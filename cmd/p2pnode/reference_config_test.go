@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/handler"
@@ -74,10 +75,10 @@ order mark, with any line ends and blank lines, and gzipped. Values and payloads
 
 | Variable | Flag | Meaning |
 |---|---|---|
-| '` + envHome + `' | '--home' | directory for all files of the node |
-| '` + envConfig + `' | '--config' | configuration file |
-| '` + envAPI + `' | '--api' | API address that client commands connect to; ignored with '--home' or '--node' |
-| '` + envTokenFile + `' | | file with the [API token](../tokens.md) that client commands send |
+| '` + config.EnvHome + `' | '--home' | directory for all files of the node |
+| '` + config.EnvConfig + `' | '--config' | configuration file |
+| '` + config.EnvAPI + `' | '--api' | API address that client commands connect to; ignored with '--home' or '--node' |
+| '` + config.EnvTokenFile + `' | | file with the [API token](../tokens.md) that client commands send |
 | 'P2PNODE_TESTNET_DIR' | | directory for the files of testnets |
 
 ## Profiles
@@ -89,15 +90,15 @@ func configurationPage(t *testing.T, p *page) {
 	p.block(strings.ReplaceAll(configurationIntro, "'", "`"))
 	profiles := [][]string{{"Key", node.ProfileLAN, node.ProfileWAN, node.ProfileLocal}}
 	defaults := map[string]string{}
-	for _, s := range settings() {
+	for _, s := range config.Settings() {
 		var values []string
 		for _, profile := range profiles[0][1:] {
-			values = append(values, backticks(tomlValue(valueOf(reflect.ValueOf(node.DefaultConfig(profile)), s.key))))
+			values = append(values, backticks(config.TOMLValue(config.ValueOf(reflect.ValueOf(node.DefaultConfig(profile)), s.Key))))
 		}
-		defaults[s.key] = values[0]
-		if s.key != "profile" && len(slices.Compact(slices.Clone(values))) > 1 {
-			defaults[s.key] += " ([depends on the profile](#profiles))"
-			profiles = append(profiles, append([]string{backticks(s.key)}, values...))
+		defaults[s.Key] = values[0]
+		if s.Key != "profile" && len(slices.Compact(slices.Clone(values))) > 1 {
+			defaults[s.Key] += " ([depends on the profile](#profiles))"
+			profiles = append(profiles, append([]string{backticks(s.Key)}, values...))
 		}
 	}
 	p.table(profiles)
@@ -105,11 +106,11 @@ func configurationPage(t *testing.T, p *page) {
 	docs := settingDocs(t)
 	p.block("## Keys")
 	p.block("The key `a.b` is written as `b` in the section `[a]` of `config.toml`.")
-	for _, s := range settings() {
-		require.NotEmpty(t, docs[s.key], "the field of node.Config for %s has no doc comment", s.key)
-		p.block("### " + s.key)
-		p.block("Default: " + defaults[s.key] + settingFacts(s))
-		p.block(docs[s.key])
+	for _, s := range config.Settings() {
+		require.NotEmpty(t, docs[s.Key], "the field of node.Config for %s has no doc comment", s.Key)
+		p.block("### " + s.Key)
+		p.block("Default: " + defaults[s.Key] + settingFacts(s))
+		p.block(docs[s.Key])
 	}
 	p.block("## Tables")
 	p.block("These tables may be repeated in `config.toml`. No flag or environment variable sets them, and `p2pnode reload` applies them.")
@@ -129,36 +130,36 @@ func tableKeys(t *testing.T, dir string, typ reflect.Type) [][]string {
 	comments := fieldComments(t, dir)
 	rows := [][]string{{"Key", "Meaning"}}
 	for f := range typ.Fields() {
-		if f.Tag.Get(tomlTag) == "-" {
+		if f.Tag.Get(config.TOMLTag) == "-" {
 			continue
 		}
 		comment := comments[typ.Name()+"."+f.Name]
 		require.NotEmpty(t, comment, "%s.%s has no doc comment", typ, f.Name)
 		text := goName.ReplaceAllStringFunc(comment, func(name string) string {
 			if other, ok := typ.FieldByName(name); ok {
-				return backticks(other.Tag.Get(tomlTag))
+				return backticks(other.Tag.Get(config.TOMLTag))
 			}
 			return name
 		})
 		text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "*", `\*`)
-		rows = append(rows, []string{backticks(f.Tag.Get(tomlTag)), text})
+		rows = append(rows, []string{backticks(f.Tag.Get(config.TOMLTag)), text})
 	}
 	return rows
 }
 
 // settingFacts returns what the tags of a setting declare besides its default.
-func settingFacts(s setting) (facts string) {
-	if s.allowed() != "" {
-		facts += " · Allowed: " + s.allowed()
+func settingFacts(s config.Setting) (facts string) {
+	if s.Allowed() != "" {
+		facts += " · Allowed: " + s.Allowed()
 	}
-	if s.tag.Get("zero") != "" {
-		facts += ", or " + backticks(tomlValue(reflect.Zero(s.typ))) + " for " + s.tag.Get("default")
+	if s.Tag.Get("zero") != "" {
+		facts += ", or " + backticks(config.TOMLValue(reflect.Zero(s.Type))) + " for " + s.Tag.Get("default")
 	}
-	facts += " · Environment: " + backticks(s.env())
-	if flag := s.tag.Get("flag"); flag != "" {
+	facts += " · Environment: " + backticks(s.Env())
+	if flag := s.Tag.Get("flag"); flag != "" {
 		facts += " · Flag: " + backticks("--"+flag)
 	}
-	if s.reloadable() {
+	if s.Reloadable() {
 		facts += " · Reloadable"
 	}
 	return facts
@@ -175,7 +176,7 @@ func settingDocs(t *testing.T) map[string]string {
 	var walk func(typ reflect.Type, section, prefix string)
 	walk = func(typ reflect.Type, section, prefix string) {
 		for f := range typ.Fields() {
-			switch key := prefix + f.Tag.Get(tomlTag); {
+			switch key := prefix + f.Tag.Get(config.TOMLTag); {
 			case key == prefix+"-":
 			case f.Type.Kind() == reflect.Struct:
 				keys[f.Type.Name()] = "[" + key + "]"

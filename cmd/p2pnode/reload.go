@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -69,14 +71,11 @@ func (a *app) showReloaded(r api.Reloaded) error {
 	return nil
 }
 
-// reloadable reports whether a running node can apply a change of s.
-func (s setting) reloadable() bool { return s.tag.Get("reload") != "" }
-
 // reloadableKeys lists the reloadable settings for the help text.
 func reloadableKeys() (lines string) {
-	for _, s := range settingsAndTables() {
-		if s.reloadable() {
-			lines += "\n  " + s.key
+	for _, s := range config.SettingsAndTables() {
+		if s.Reloadable() {
+			lines += "\n  " + s.Key
 		}
 	}
 	return lines
@@ -87,12 +86,12 @@ type process struct {
 	node   *node.Node
 	server *api.Server
 	log    *slog.Logger
-	logs   *logging
-	load   func() (node.Config, layers, error) // reads the configuration as at the start
+	logs   *logging.Log
+	load   func() (node.Config, config.Layers, error) // reads the configuration as at the start
 
 	reloading sync.Mutex                  // guards loaded
-	started   layers                      // the sources of the settings that a reload does not change
-	loaded    layers                      // those of the others
+	started   config.Layers               // the sources of the settings that a reload does not change
+	loaded    config.Layers               // those of the others
 	running   atomic.Pointer[node.Config] // the settings in effect
 }
 
@@ -101,9 +100,9 @@ func (p *process) operations() api.Process {
 	return api.Process{
 		Reload:    p.reload,
 		Settings:  p.settings,
-		LogLevels: p.logs.levels.change,
+		LogLevels: p.logs.Levels.Change,
 		Describe: func() (map[string]string, []api.LogRecord) {
-			return publicSettings(*p.running.Load()), p.logs.recent.all()
+			return publicSettings(*p.running.Load()), p.logs.Recent.All()
 		},
 	}
 }
@@ -125,7 +124,7 @@ func (p *process) reload(ctx context.Context) (api.Reloaded, error) {
 	}
 	p.running.Store(&next)
 	p.loaded = from
-	err = errors.Join(p.server.Reload(serving), p.logs.levels.configure(next.Log.Level))
+	err = errors.Join(p.server.Reload(serving), p.logs.Levels.Configure(next.Log.Level))
 	p.log.Info("configuration reloaded", "file", r.File, "applied", r.Applied, "needs_restart", r.Restart)
 	return r, err
 }
@@ -134,7 +133,7 @@ func (p *process) settings() api.Settings {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
 	running := *p.running.Load()
-	s := api.Settings{Items: shownSettings(running, p.started, p.loaded), Pending: []string{}}
+	s := api.Settings{Items: config.Shown(running, p.started, p.loaded), Pending: []string{}}
 	if read, from, err := p.load(); err == nil { // 'config check' explains an invalid file
 		_, r := planReload(running, read, from)
 		s.Pending = append(r.Applied, r.Restart...)
@@ -153,19 +152,19 @@ func (p *process) notReloaded(err error) error {
 }
 
 // planReload returns running with the reloadable settings of read, and a report of the differences.
-func planReload(running, read node.Config, from layers) (node.Config, api.Reloaded) {
-	r := api.Reloaded{File: from.name, Applied: []string{}, Restart: []string{}, Overridden: []string{}}
-	for _, s := range settingsAndTables() {
-		key := s.key
-		old, now := valueOf(reflect.ValueOf(&running).Elem(), key), valueOf(reflect.ValueOf(read), key)
-		if s.reloadable() && from.file.Exists(key) && (from.env.Exists(key) || from.flags.Exists(key)) {
+func planReload(running, read node.Config, from config.Layers) (node.Config, api.Reloaded) {
+	r := api.Reloaded{File: from.File(), Applied: []string{}, Restart: []string{}, Overridden: []string{}}
+	for _, s := range config.SettingsAndTables() {
+		key := s.Key
+		old, now := config.ValueOf(reflect.ValueOf(&running).Elem(), key), config.ValueOf(reflect.ValueOf(read), key)
+		if s.Reloadable() && from.Overridden(key) {
 			r.Overridden = append(r.Overridden, key)
 		}
 		switch {
 		case sameSetting(old, now):
 		case key == "network.topics" && running.Network.Topics[0] != firstOf(read.Network.Topics...):
 			r.Restart = append(r.Restart, key)
-		case s.reloadable():
+		case s.Reloadable():
 			old.Set(now)
 			r.Applied = append(r.Applied, key)
 		default:

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -139,8 +141,8 @@ func knownSubcommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	if args[0] == "join" && !c.HasParent() && slices.ContainsFunc(args, isInvite) {
-		return node.NewError(node.CodeBadUsage, nil, `unknown command "join"`, inviteHint)
+	if args[0] == "join" && !c.HasParent() && slices.ContainsFunc(args, config.IsInvite) {
+		return node.NewError(node.CodeBadUsage, nil, `unknown command "join"`, config.InviteHint)
 	}
 	return usageError("unknown command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], commandAdvice(c, args[0]))
 }
@@ -155,18 +157,18 @@ func commandAdvice(c *cobra.Command, word string) string {
 			continue
 		}
 		if slices.Contains(sub.SuggestFor, word) {
-			return suggest(sub.Name())
+			return display.Suggest(sub.Name())
 		}
 		names = append(names, sub.Name())
 		if slices.ContainsFunc(sub.Commands(), func(c *cobra.Command) bool { return c.Name() == word || c.HasAlias(word) }) {
 			nested = append(nested, sub.Name()+" "+word)
 		}
 	}
-	switch misspelt := didYouMean(word, names); {
+	switch misspelt := display.DidYouMean(word, names); {
 	case len(nested) > 0:
-		return suggest(nested...)
+		return display.Suggest(nested...)
 	case !c.HasParent() && testnetNodeName.MatchString(word):
-		return suggest("--node " + word)
+		return display.Suggest("--node " + word)
 	case misspelt != "" || !c.HasParent():
 		return misspelt
 	}
@@ -214,7 +216,7 @@ func flagError(c *cobra.Command, err error) error {
 		var names []string
 		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
 		name := "--" + unknown.GetSpecifiedName()
-		return usageError("unknown flag %s%s", name, didYouMean(name, names))
+		return usageError("unknown flag %s%s", name, display.DidYouMean(name, names))
 	case errors.As(err, &value):
 		return usageError("--%s %q: %v", value.GetFlag().Name, value.GetValue(), value.Unwrap())
 	case errors.As(err, &missing):

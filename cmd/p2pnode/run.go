@@ -11,12 +11,14 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
 func (a *app) runCommand() *cobra.Command {
-	var config string
+	var file string
 	var newList bool
 	c := &cobra.Command{
 		Use:   "run",
@@ -34,24 +36,24 @@ cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			a.ownsFiles = true
-			return a.run(c.Context(), func() (node.Config, layers, error) { return a.loadLayers(config, c.Flags()) }, newList)
+			return a.run(c.Context(), func() (node.Config, config.Layers, error) { return a.loadLayers(file, c.Flags()) }, newList)
 		},
 	}
-	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file (default: config.toml in the default location, if it exists)")
+	c.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	c.Flags().BoolVar(&newList, "new-access-list", false, "start with an empty access list if this authority has lost all or part of its own")
-	addConfigFlags(c.Flags())
+	config.AddFlags(c.Flags())
 	return c
 }
 
 // run runs a node and its API until ctx ends, and then until the node has left.
-func (a *app) run(ctx context.Context, load func() (node.Config, layers, error), newList bool) error {
+func (a *app) run(ctx context.Context, load func() (node.Config, config.Layers, error), newList bool) error {
 	cfg, from, err := load()
 	if err != nil {
 		return err
 	}
 	began := time.Now()
 	signal.Ignore(syscall.SIGPIPE) // a reader of its output that goes away does not end a node
-	log, logs, err := logger(cfg.Log)
+	log, logs, err := logging.Start(cfg.Log)
 	if err != nil {
 		return err
 	}
@@ -69,7 +71,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 	ctx, stop := announcingRestart(ctx, n)
 	defer stop()
 	serve := func(context.Context) error { return nil }
-	if cfg.API.Listen != apiOff {
+	if cfg.API.Listen != config.APIOff {
 		p := &process{node: n, log: log, logs: logs, load: load, started: from, loaded: from}
 		p.running.Store(&cfg)
 		serving := apiConfig(&cfg)
@@ -104,7 +106,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 
 // localAPI returns the address for the commands and programs of the node's user: listen, or the default socket if that is TCP.
 func (a *app) localAPI(listen string) (string, error) {
-	if listen == apiOff || strings.HasPrefix(listen, "unix:") {
+	if listen == config.APIOff || strings.HasPrefix(listen, "unix:") {
 		return listen, nil
 	}
 	paths, err := a.paths()

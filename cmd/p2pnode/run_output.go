@@ -15,6 +15,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -268,7 +269,7 @@ type memberLine struct {
 
 func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 	self := n.Info().ID
-	var lines logLimiter
+	var lines logging.Limiter
 	for t, err := range n.Replica().WatchMembers(ctx) {
 		if err != nil {
 			return // the node ends, or says why in its log
@@ -304,8 +305,8 @@ func logTransitions(ctx context.Context, n *node.Node, log *slog.Logger) {
 }
 
 // showTransition tells of a member, unless too many came to the same: anybody can make an open network's members.
-func (a *app) showTransition(t replica.Transition, lines *logLimiter) {
-	ok, leftOut := lines.allow(t.To, t.At)
+func (a *app) showTransition(t replica.Transition, lines *logging.Limiter) {
+	ok, leftOut := lines.Allow(t.To, t.At)
 	if leftOut > 0 {
 		a.printf("%s like the next one suppressed; for the current list, run 'p2pnode members'\n", count(leftOut, "change"))
 	}

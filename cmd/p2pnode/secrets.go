@@ -4,28 +4,21 @@ package main
 
 import (
 	"regexp"
-	"strings"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
-)
-
-const (
-	invitePrefix = "p2pinv1_"
-	inviteHint   = "to join with an invite, run 'p2pnode run --invite TOKEN', or set P2PNODE_INVITE"
 )
 
 // secretPattern matches an invite or a token of the API.
 var secretPattern = regexp.MustCompile(`(?i)(p2pinv1_|p2papi_)[\w-]{8,}`)
-
-func isInvite(arg string) bool { return strings.Contains(strings.ToLower(arg), invitePrefix) }
 
 // hideSecrets replaces the secrets that e quotes. If an invite was given in the wrong place, it names the right one.
 func hideSecrets(e *node.Error) {
 	if !secretPattern.MatchString(e.Detail + " " + e.Hint) {
 		return
 	}
-	if e.Exit == node.ExitUsage && isInvite(e.Detail) {
-		e.Hint = inviteHint
+	if e.Exit == node.ExitUsage && config.IsInvite(e.Detail) {
+		e.Hint = config.InviteHint
 	}
 	e.Detail = secretPattern.ReplaceAllString(e.Detail, "$1…")
 	e.Hint = secretPattern.ReplaceAllString(e.Hint, "$1…")

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -48,7 +49,7 @@ func (a *app) defaultPaths() (node.Paths, error) {
 // warnIfNotService warns root if a command that selects no node uses root's own files although the service is installed.
 func (a *app) warnIfNotService() {
 	service, installed := servicePaths()
-	if !installed || os.Geteuid() != 0 || firstOf(a.node, a.home, os.Getenv(envHome)) != "" {
+	if !installed || os.Geteuid() != 0 || firstOf(a.node, a.home, os.Getenv(config.EnvHome)) != "" {
 		return
 	}
 	if own, err := a.defaultPaths(); err == nil && own.Data != service.Data {
@@ -64,7 +65,7 @@ func (a *app) serviceHint(data string) string {
 	switch {
 	case installed && data == service.Data:
 		return "start the service with 'sudo systemctl start p2pnode'; 'journalctl -u p2pnode' shows its log"
-	case installed && firstOf(a.namedAPI(), a.node, a.home, os.Getenv(envHome)) == "":
+	case installed && firstOf(a.namedAPI(), a.node, a.home, os.Getenv(config.EnvHome)) == "":
 		return "start your own node with 'p2pnode run', or address the system service with 'sudo p2pnode --home " + shellWord(service.Data) + " …'"
 	}
 	return ""

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -88,7 +89,7 @@ func countInput(field func(*experiment.Config) *int) *simInput {
 }
 
 func durationInput(field func(*experiment.Config) *time.Duration) *simInput {
-	return newInput("duration", "s", field, parseDuration, time.Duration.String, time.Duration.Seconds)
+	return newInput("duration", "s", field, config.ParseDuration, time.Duration.String, time.Duration.Seconds)
 }
 
 func shareInput(field func(*experiment.Config) *float64) *simInput {

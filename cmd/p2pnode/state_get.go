@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
@@ -85,7 +86,7 @@ func (a *app) showValue(v api.Value, raw bool) error {
 			return node.NewError(node.CodeBadUsage, nil, "the value of "+plain(v.Key)+" is "+size(len(v.Value))+" of data that a terminal cannot display",
 				"redirect --raw to a file, or use --json to see it as base64")
 		}
-		text = plainLines(text)
+		text = display.PlainLines(text)
 	}
 	a.printf("%s\n", text)
 	return nil

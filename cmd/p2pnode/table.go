@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 )
 
 // rows is a table: a line of headings, and columns two spaces apart. A column of numbers is aligned to the right. Each cell must be a
@@ -79,7 +81,7 @@ func (r *rows) write() error {
 
 // displayWidth returns the number of terminal columns that s takes.
 func displayWidth(s string) int {
-	n := printableASCII(s)
+	n := display.PrintableASCII(s)
 	if n == len(s) {
 		return n
 	}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 )
 
 func TestTagFlag(t *testing.T) {
@@ -16,7 +18,7 @@ func TestTagFlag(t *testing.T) {
 	}
 	got, err := parse("--tag", "zone=eu", "--tag=list=a,b=c", "--tag", "empty=", "--tag", "zone=eu", "--tag", "gpu")
 	require.NoError(t, err)
-	require.Equal(t, []string{"empty=", "list=a,b=c", "zone=eu"}, tagPairs(got))
+	require.Equal(t, []string{"empty=", "list=a,b=c", "zone=eu"}, config.TagPairs(got))
 	require.Equal(t, []string{"gpu"}, anyValue)
 
 	for _, bad := range []string{"=eu", ""} {

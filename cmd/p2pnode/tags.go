@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -43,7 +44,7 @@ spaces. All names and values together take at most 512 bytes. The tags work, rel
 			if len(args) == 0 {
 				return usageError("missing NAME=VALUE")
 			}
-			set := tagFlag{}
+			set := config.TagFlag{}
 			for _, arg := range args {
 				if !utf8.ValidString(arg) { // JSON would replace the invalid bytes
 					return usageError("tag %q: must be valid UTF-8", arg)
@@ -113,7 +114,7 @@ func (a *app) showTags(tags api.NodeTags) error {
 			api.NodeTags
 		}{"p2pnode.tags/v1", tags})
 	case a.quiet:
-		for _, pair := range tagPairs(tags.Current) {
+		for _, pair := range config.TagPairs(tags.Current) {
 			a.printf("%s\n", plain(pair))
 		}
 		return nil

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/testnet"
 )
@@ -51,10 +53,10 @@ var testnetSettings = []string{"profile", "node.name", "node.identity_file", "ne
 
 // testnetConfig checks the arguments of --set and returns them as the text of a config.toml. Of two values for one key the later wins.
 func testnetConfig(assignments []string, voters int) (string, error) {
-	all, cfg := settings(), node.DefaultConfig(node.ProfileLocal)
+	all, cfg := config.Settings(), node.DefaultConfig(node.ProfileLocal)
 	var keys []string
 	for _, s := range all {
-		keys = append(keys, s.key)
+		keys = append(keys, s.Key)
 	}
 	lines := map[string]string{}
 	for _, assignment := range assignments {
@@ -64,19 +66,19 @@ func testnetConfig(assignments []string, voters int) (string, error) {
 		case !found:
 			return "", usageError("--set %q: must be KEY=VALUE, such as state.max_memory=512", assignment)
 		case i < 0:
-			return "", usageError("--set %q: no such setting%s", key, suggest(likelyKey(key)))
+			return "", usageError("--set %q: no such setting%s", key, display.Suggest(config.LikelyKey(key)))
 		case slices.Contains(testnetSettings, key), key == "consensus.voters" && voters > 0:
 			return "", usageError("--set %s: the testnet chooses this setting itself", key)
 		}
-		value, err := all[i].parse(text)
+		value, err := all[i].Parse(text)
 		if err != nil {
 			return "", usageError("--set %s=%q: %v", key, text, err)
 		}
-		field := valueOf(reflect.ValueOf(&cfg).Elem(), key)
+		field := config.ValueOf(reflect.ValueOf(&cfg).Elem(), key)
 		field.Set(reflect.ValueOf(value).Convert(field.Type()))
-		lines[key] = key + " = " + tomlValue(field) + "\n"
+		lines[key] = key + " = " + config.TOMLValue(field) + "\n"
 	}
-	cfg.DataDir, cfg.API.Listen = ".", apiOff // each node has its own
+	cfg.DataDir, cfg.API.Listen = ".", config.APIOff // each node has its own
 	if err := cfg.Validate(); err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/dashboard"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
@@ -71,7 +72,7 @@ func (a *app) dashboardConfig(ctx context.Context) (dashboard.Config, error) {
 		_, err = client.Node(ctx)
 	}
 	_, absent := errors.AsType[*api.UnreachableError](err)
-	if absent && firstOf(a.namedAPI(), a.home, os.Getenv(envHome)) == "" {
+	if absent && firstOf(a.namedAPI(), a.home, os.Getenv(config.EnvHome)) == "" {
 		if cfg, err := testnetDashboard("n1"); err == nil {
 			return cfg, nil
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/input"
@@ -49,7 +50,7 @@ The default --timeout is 30s. If it expires, the command prints the reason and e
 				}
 				return a.waitFor(c.Context(), waitPause, (&headcount{n: n, orMore: orMore}).holds)
 			default:
-				return usageError("unknown condition %q%s", args[0], didYouMean(what, []string{"ready", "converged", "members=N"}))
+				return usageError("unknown condition %q%s", args[0], display.DidYouMean(what, []string{"ready", "converged", "members=N"}))
 			}
 		},
 	}

@@ -11,21 +11,17 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// programExample is shown in the help and in a fresh config.toml.
-const programExample = `[[work.program]]
-name = "render"                     # what jobs call it
-command = ["python3", "render.py"]  # runs in the data directory, once for each cell
-timeout = "10m"                     # for one run`
-
 const execHelp = `With --program, the job is of the kind exec: workers run a program for each cell of the range, which may be any range of 64-bit
 numbers. The payload is optional text, and --stop defaults to all. A worker runs only the programs in its own config.toml:
 
-` + programExample + `
+` + config.ProgramExample + `
 
 The program reads {"start":"0","end":"100","payload":"..."} from standard input, and prints a line {"nonce":"7","value":...} for
 each result.
@@ -137,7 +133,7 @@ func showExec(ctx context.Context, e *api.JobExec, who *names, line func(name, f
 // stderrLines returns the lines of a program's standard error, safe for a terminal.
 func stderrLines(stderr string) (lines []string) {
 	for line := range strings.Lines(stderr) {
-		lines = append(lines, plainLines(strings.TrimRight(line, "\r\n")))
+		lines = append(lines, display.PlainLines(strings.TrimRight(line, "\r\n")))
 	}
 	return lines
 }

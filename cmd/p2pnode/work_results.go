@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -73,7 +74,7 @@ func (a *app) printResults(ctx context.Context, c *api.Client, job api.Job, o re
 		case a.json:
 			err = a.writeJSON(outputLine{"p2pnode.work.output/v1", "output", job.ID, r})
 		case terminal:
-			_, err = out.WriteString(plainLines(o.text(r)))
+			_, err = out.WriteString(display.PlainLines(o.text(r)))
 		default:
 			_, err = out.WriteString(o.text(r))
 		}

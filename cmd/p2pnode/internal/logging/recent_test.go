@@ -1,4 +1,4 @@
-package main
+package logging
 
 import (
 	"log/slog"
@@ -9,9 +9,9 @@ import (
 )
 
 func TestRecentLogIsBoundedAndHoldsNoData(t *testing.T) {
-	var recent recentLog
+	var recent Recent
 	all := slog.New(recording{Handler: slog.NewTextHandler(new(strings.Builder), &slog.HandlerOptions{Level: slog.LevelDebug}), log: &recent})
-	own := all.With("logger", ownLogger)
+	own := all.With("logger", OwnLogger)
 	for range recentRecords {
 		own.Info("filler")
 	}
@@ -19,7 +19,7 @@ func TestRecentLogIsBoundedAndHoldsNoData(t *testing.T) {
 	own.Error("unexpected", "key", "secret", "error", "secret", "topic", "main")
 	own.Debug("request", "error", "secret")
 	all.With("logger", "pubsub").Error("library", "error", "secret")
-	records := recent.all()
+	records := recent.All()
 	require.Len(t, records, recentRecords)
 	require.Equal(t, map[string]string{"handler": "h", "tries": "3", "error": "refused"}, records[recentRecords-2].Fields)
 	require.Equal(t, map[string]string{"topic": "main"}, records[recentRecords-1].Fields)

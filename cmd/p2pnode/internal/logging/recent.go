@@ -1,4 +1,4 @@
-package main
+package logging
 
 // This file keeps the node's recent log messages for debug bundles.
 
@@ -28,8 +28,8 @@ var publicFields = []string{
 	"job", "listening", "needs_restart", "network", "owner", "peer", "reason", "state", "topic", "voters",
 }
 
-// recentLog holds the latest messages. The zero value is ready to use and safe for concurrent use.
-type recentLog struct {
+// Recent holds the latest messages. The zero value is ready to use and safe for concurrent use.
+type Recent struct {
 	mu sync.Mutex
 	// lines has one JSON object on each line. As separate objects, the messages from a flood would keep many otherwise empty pages of
 	// memory in use.
@@ -37,7 +37,7 @@ type recentLog struct {
 	count int
 }
 
-func (l *recentLog) add(r api.LogRecord) {
+func (l *Recent) add(r api.LogRecord) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if json.NewEncoder(&l.lines).Encode(r) != nil {
@@ -49,7 +49,7 @@ func (l *recentLog) add(r api.LogRecord) {
 	}
 }
 
-func (l *recentLog) all() []api.LogRecord {
+func (l *Recent) All() []api.LogRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	records := make([]api.LogRecord, 0, l.count)
@@ -66,12 +66,12 @@ func (l *recentLog) all() []api.LogRecord {
 // libraries' messages can hold payloads.
 type recording struct {
 	slog.Handler
-	log   *recentLog
+	log   *Recent
 	attrs []slog.Attr
 }
 
 func (h recording) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level >= slog.LevelInfo && slices.ContainsFunc(h.attrs, slog.String("logger", ownLogger).Equal) {
+	if r.Level >= slog.LevelInfo && slices.ContainsFunc(h.attrs, slog.String("logger", OwnLogger).Equal) {
 		attrs := slices.Clone(h.attrs)
 		r.Attrs(func(a slog.Attr) bool { attrs = append(attrs, a); return true })
 		h.log.add(api.LogRecord{Time: api.Time{Time: r.Time}, Level: strings.ToLower(r.Level.String()), Message: r.Message, Fields: publicOf(attrs)})

@@ -1,4 +1,4 @@
-package main
+package logging
 
 import (
 	"context"
@@ -18,8 +18,8 @@ const (
 	logLimitKinds = 256
 )
 
-// logLimiter keeps repeated messages from filling the disk. The zero value is ready to use and safe for concurrent use.
-type logLimiter struct {
+// Limiter keeps repeated messages from filling the disk. The zero value is ready to use and safe for concurrent use.
+type Limiter struct {
 	mu    sync.Mutex
 	kinds map[string]*logCounts
 }
@@ -31,8 +31,8 @@ type logCounts struct {
 	leftOut int // since the last one that was written
 }
 
-// allow reports whether a message of this kind may be written at now, and how many were suppressed before it.
-func (s *logLimiter) allow(kind string, now time.Time) (ok bool, leftOut int) {
+// Allow reports whether a message of this kind may be written at now, and how many were suppressed before it.
+func (s *Limiter) Allow(kind string, now time.Time) (ok bool, leftOut int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.kinds[kind]
@@ -58,14 +58,14 @@ func (s *logLimiter) allow(kind string, now time.Time) (ok bool, leftOut int) {
 // limitHandler suppresses log lines that repeat too often, and adds their count to the next line of the same kind.
 type limitHandler struct {
 	slog.Handler
-	limiter *logLimiter
+	limiter *Limiter
 }
 
 func (h limitHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Message == replica.AccessLogMessage { // an audit needs every line, and only an authority's decisions cause one
 		return h.Handler.Handle(ctx, r)
 	}
-	ok, leftOut := h.limiter.allow(r.Message, r.Time)
+	ok, leftOut := h.limiter.Allow(r.Message, r.Time)
 	if !ok {
 		return nil
 	}

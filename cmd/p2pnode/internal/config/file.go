@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"fmt"
@@ -13,27 +13,27 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// tableSections are the sections that release 0.2 knows. It rejects any other table, even an empty one, so freshConfig writes the
+// tableSections are the sections that release 0.2 knows. It rejects any other table, even an empty one, so FreshFile writes the
 // remaining settings as dotted keys above the first table. Under a commented header, an activated key would join the wrong table.
 var tableSections = []string{"node", "network", "membership", "gossip", "state", "broadcast", "consensus", "work", "api", "metrics", "log"}
 
-// freshConfig is the config.toml that init writes: the profile, and every key with its default, commented out, so that
+// FreshFile is the config.toml that init writes: the profile, and every key with its default, commented out, so that
 // later defaults are not frozen.
-func freshConfig(profile string) string {
+func FreshFile(profile string) string {
 	var top, tables strings.Builder
 	top.WriteString("# Every key is shown with its default. A key that is commented out takes its default from the profile.\n")
 	values := reflect.ValueOf(node.DefaultConfig(profile))
 	section := ""
-	for _, s := range settings() {
-		in, name, nested := strings.Cut(s.key, ".")
+	for _, s := range Settings() {
+		in, name, nested := strings.Cut(s.Key, ".")
 		b := &tables
 		if !slices.Contains(tableSections, in) {
-			b, name = &top, s.key
+			b, name = &top, s.Key
 		} else if in != section {
 			section = in
 			fmt.Fprintf(b, "\n[%s]\n", section)
 		}
-		line := name + " = " + tomlValue(valueOf(values, s.key))
+		line := name + " = " + TOMLValue(ValueOf(values, s.Key))
 		if nested {
 			line = "# " + line
 		}
@@ -42,11 +42,11 @@ func freshConfig(profile string) string {
 	return top.String() + tables.String() + freshPrograms() + freshServices() + freshHandlers()
 }
 
-// valueOf finds the field of a configuration by its key.
-func valueOf(v reflect.Value, key string) reflect.Value {
+// ValueOf finds the field of a configuration by its key.
+func ValueOf(v reflect.Value, key string) reflect.Value {
 	for part := range strings.SplitSeq(key, ".") {
 		for i := range v.NumField() {
-			if v.Type().Field(i).Tag.Get(tomlTag) == part {
+			if v.Type().Field(i).Tag.Get(TOMLTag) == part {
 				v = v.Field(i)
 				break
 			}
@@ -55,8 +55,8 @@ func valueOf(v reflect.Value, key string) reflect.Value {
 	return v
 }
 
-// tomlValue writes a setting's value as TOML.
-func tomlValue(v reflect.Value) string {
+// TOMLValue writes a setting's value as TOML.
+func TOMLValue(v reflect.Value) string {
 	switch x := v.Interface().(type) {
 	case time.Duration:
 		return strconv.Quote(shortDuration(x))
@@ -74,7 +74,7 @@ func tomlValue(v reflect.Value) string {
 		}
 		return "[" + strings.Join(quoted, ", ") + "]"
 	case node.PrefixList:
-		return tomlValue(reflect.ValueOf(x.Items()))
+		return TOMLValue(reflect.ValueOf(x.Items()))
 	case []int:
 		return strings.ReplaceAll(fmt.Sprint(x), " ", ", ")
 	case map[string]string:

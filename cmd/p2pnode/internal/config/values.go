@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"errors"
@@ -23,17 +23,17 @@ var peerLists = []string{"network.bootstrap", "network.static_relays", "network.
 // isList reports whether config.toml writes a value of type t as a list.
 func isList(t reflect.Type) bool { return t.Kind() == reflect.Slice || t == prefixListType }
 
-// parse returns the value of s for one text, or for the items of a list or a table. Validate checks its range later.
-func (s setting) parse(texts ...string) (any, error) {
-	if s.typ == prefixListType {
+// Parse returns the value of s for one text, or for the items of a list or a table. Validate checks its range later.
+func (s Setting) Parse(texts ...string) (any, error) {
+	if s.Type == prefixListType {
 		return parsePrefixes(texts)
 	}
-	switch s.typ.Kind() {
+	switch s.Type.Kind() {
 	case reflect.Slice:
-		if s.typ.Elem().Kind() == reflect.Int {
+		if s.Type.Elem().Kind() == reflect.Int {
 			return parseNumbers(texts)
 		}
-		if slices.Contains(peerLists, s.key) {
+		if slices.Contains(peerLists, s.Key) {
 			texts = bootstrap.SplitList(texts)
 		}
 		return input.List(texts...), nil
@@ -42,35 +42,35 @@ func (s setting) parse(texts ...string) (any, error) {
 	}
 	text := texts[0]
 	switch {
-	case s.tag.Get("unit") == "MiB":
+	case s.Tag.Get("unit") == "MiB":
 		return s.parseMiB(text)
-	case s.tag.Get("unit") == "B/s":
+	case s.Tag.Get("unit") == "B/s":
 		return input.Size(strings.TrimSuffix(text, "/s"), 1)
-	case s.key == "log.level":
+	case s.Key == "log.level":
 		return input.Level(text), nil
-	case s.tag.Get("choices") != "":
+	case s.Tag.Get("choices") != "":
 		return input.Word(text), nil
-	case s.typ == durationType && strings.HasPrefix(s.tag.Get("range"), "0s "):
+	case s.Type == durationType && strings.HasPrefix(s.Tag.Get("range"), "0s "):
 		return input.Duration(text)
-	case s.typ == durationType:
-		return parseDuration(text)
-	case s.typ.Kind() == reflect.String:
+	case s.Type == durationType:
+		return ParseDuration(text)
+	case s.Type.Kind() == reflect.String:
 		return text, nil
-	case s.typ.Kind() == reflect.Bool:
+	case s.Type.Kind() == reflect.Bool:
 		return input.Bool(text)
-	case s.typ.Kind() == reflect.Int:
+	case s.Type.Kind() == reflect.Int:
 		return input.Int[int](text)
-	case s.typ.Kind() == reflect.Float64:
+	case s.Type.Kind() == reflect.Float64:
 		return input.Float(text)
 	}
-	panic(fmt.Sprintf("no text form for a setting of type %v", s.typ))
+	panic(fmt.Sprintf("no text form for a setting of type %v", s.Type))
 }
 
 // parseMiB refuses a size that would be rounded to 0, because a later error could no longer show what was written.
-func (s setting) parseMiB(text string) (int, error) {
+func (s Setting) parseMiB(text string) (int, error) {
 	n, err := input.Size(text, 1<<20)
 	if bytes, _ := input.Size(text, 1); err == nil && n == 0 && bytes > 0 {
-		return 0, fmt.Errorf("must be from %s MiB", s.tag.Get("range"))
+		return 0, fmt.Errorf("must be from %s MiB", s.Tag.Get("range"))
 	}
 	return n, err
 }
@@ -98,7 +98,7 @@ func parseTags(texts []string) map[string]string {
 	tags := map[string]string{}
 	for _, text := range texts {
 		for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '\n' }) {
-			for _, tag := range splitTags(part) {
+			for _, tag := range SplitTags(part) {
 				if name, value, _ := strings.Cut(tag, "="); tag != "" {
 					tags[name] = value
 				}
@@ -128,4 +128,16 @@ func kindOf(t reflect.Type) string {
 	default:
 		return `a table of strings, such as { a = "b" }`
 	}
+}
+
+// ParseDuration reads a duration above zero with its unit.
+func ParseDuration(s string) (time.Duration, error) {
+	d, err := input.Duration(s)
+	if err != nil {
+		return 0, err
+	}
+	if d <= 0 {
+		return 0, errors.New("must be above zero")
+	}
+	return d, nil
 }

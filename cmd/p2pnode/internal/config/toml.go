@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -122,8 +123,8 @@ func (p *tomlParser) fill(l *tomlNode, value *unstable.Node) {
 	}
 }
 
-// linesOf returns the line, from 1, on which each section and setting of a configuration file first appears.
-func linesOf(text []byte) map[string]int {
+// LinesOf returns the line, from 1, on which each section and setting of a configuration file first appears.
+func LinesOf(text []byte) map[string]int {
 	lines := map[string]int{}
 	for _, section := range parseTOML(text).values {
 		lines[strings.ToLower(section.name)] = section.line
@@ -134,8 +135,8 @@ func linesOf(text []byte) map[string]int {
 	return lines
 }
 
-// readTOML returns the settings in the text of a configuration file, or an error that lists every value that it cannot parse.
-func readTOML(file string, text []byte) (tree, error) {
+// ReadTOML returns the settings in the text of a configuration file, or an error that lists every value that it cannot parse.
+func ReadTOML(file string, text []byte) (tree, error) {
 	if err := checkTOML(file, text); err != nil {
 		return nil, err
 	}
@@ -147,7 +148,7 @@ func readTOML(file string, text []byte) (tree, error) {
 		return all, nil
 	case 1:
 		source := strings.Split(string(text), "\n")[r.line-1]
-		detail := fmt.Sprintf("%s:%d: %s %s\n%d| %s", file, r.line, r.faults[0].Field, r.faults[0].Want, r.line, plainLines(source))
+		detail := fmt.Sprintf("%s:%d: %s %s\n%d| %s", file, r.line, r.faults[0].Field, r.faults[0].Want, r.line, display.PlainLines(source))
 		return nil, node.NewError(node.CodeBadConfig, cause, detail, "")
 	}
 	return nil, node.NewError(node.CodeBadConfig, cause, file+": "+cause.Error(), "")
@@ -167,7 +168,7 @@ func (r *settingsReader) fault(key string, l *tomlNode, want string) {
 func (r *settingsReader) table(table *tomlNode, t reflect.Type, prefix string) map[string]any {
 	all := map[string]any{}
 	for f := range t.Fields() {
-		name := f.Tag.Get(tomlTag)
+		name := f.Tag.Get(TOMLTag)
 		for _, l := range table.values {
 			if !strings.EqualFold(l.name, name) {
 				continue
@@ -175,37 +176,37 @@ func (r *settingsReader) table(table *tomlNode, t reflect.Type, prefix string) m
 			if _, twice := all[name]; twice {
 				r.fault(prefix+name, l, "appears twice, in different case")
 			}
-			all[name] = r.value(l, setting{prefix + name, f.Type, f.Tag})
+			all[name] = r.value(l, Setting{prefix + name, f.Type, f.Tag})
 		}
 	}
 	return all
 }
 
-func (r *settingsReader) value(l *tomlNode, s setting) any {
+func (r *settingsReader) value(l *tomlNode, s Setting) any {
 	switch {
-	case s.typ.Kind() == reflect.Struct:
-		return r.table(l, s.typ, s.key+".")
-	case isTableList(s.typ):
+	case s.Type.Kind() == reflect.Struct:
+		return r.table(l, s.Type, s.Key+".")
+	case isTableList(s.Type):
 		items := l.values
 		if l.kind == unstable.Table { // [handler] for [[handler]]
 			items = []*tomlNode{l}
 		}
 		tables := []any{}
 		for i, item := range items {
-			tables = append(tables, r.table(item, s.typ.Elem(), fmt.Sprintf("%s[%d].", s.key, i+1)))
+			tables = append(tables, r.table(item, s.Type.Elem(), fmt.Sprintf("%s[%d].", s.Key, i+1)))
 		}
 		return tables
 	}
 	value, err := parseNode(l, s)
 	if err != nil {
-		r.fault(s.key, l, err.Error())
+		r.fault(s.Key, l, err.Error())
 	}
 	return value
 }
 
 // parseNode returns the value of a setting that is not a section.
-func parseNode(l *tomlNode, s setting) (any, error) {
-	wrongKind := fmt.Errorf("must be %s", kindOf(s.typ))
+func parseNode(l *tomlNode, s Setting) (any, error) {
+	wrongKind := fmt.Errorf("must be %s", kindOf(s.Type))
 	var texts []string
 	pairs := map[string]string{}
 	if l.scalar() {
@@ -217,21 +218,21 @@ func parseNode(l *tomlNode, s setting) (any, error) {
 		}
 		texts, pairs[item.name] = append(texts, item.text), item.text
 	}
-	switch kind := s.typ.Kind(); {
+	switch kind := s.Type.Kind(); {
 	case l.kind == unstable.Table && kind == reflect.Map:
 		return pairs, nil
-	case l.kind == unstable.Table, l.kind == unstable.Array && !isList(s.typ) && kind != reflect.Map,
-		l.kind != unstable.String && s.typ == durationType, l.kind == unstable.Bool && kind != reflect.Bool:
+	case l.kind == unstable.Table, l.kind == unstable.Array && !isList(s.Type) && kind != reflect.Map,
+		l.kind != unstable.String && s.Type == durationType, l.kind == unstable.Bool && kind != reflect.Bool:
 		return nil, wrongKind
-	case s.typ == prefixListType && l.kind == unstable.Array && len(input.List(texts...)) > len(texts):
+	case s.Type == prefixListType && l.kind == unstable.Array && len(input.List(texts...)) > len(texts):
 		return nil, errors.New("cannot have a space or a comma in a prefix") // the parts would match more keys
-	case strings.HasSuffix(s.key, "].tags"): // those of a service are any text
+	case strings.HasSuffix(s.Key, "].tags"): // those of a service are any text
 		return texts, nil
-	case strings.HasSuffix(s.key, "command"): // arguments are never split
+	case strings.HasSuffix(s.Key, "command"): // arguments are never split
 		if l.scalar() && strings.ContainsFunc(l.text, unicode.IsSpace) {
 			return nil, fmt.Errorf("%w, because no shell splits it into arguments", wrongKind)
 		}
 		return texts, nil
 	}
-	return s.parse(texts...)
+	return s.Parse(texts...)
 }

@@ -1,4 +1,5 @@
-package main
+// Package logging sets up the log of a running node: its format, its levels, a rate limit and the latest records.
+package logging
 
 import (
 	"context"
@@ -18,32 +19,32 @@ import (
 
 func init() { logenv.Restore() }
 
-// ownLogger is the name under which the node and its packages log.
-const ownLogger = "p2pnode"
+// OwnLogger is the name under which the node and its packages log.
+const OwnLogger = "p2pnode"
 
-// logging is what a running process can change and read of its log.
-type logging struct {
-	levels logLevels
-	recent recentLog
+// Log is what a running process can change and read of its log.
+type Log struct {
+	Levels Levels
+	Recent Recent
 }
 
-// logger returns the node's logger. It also sends the logs of libp2p, pubsub, the DHT and the standard library to the same output, in the
+// Start returns the node's logger. It also sends the logs of libp2p, pubsub, the DHT and the standard library to the same output, in the
 // same format.
-func logger(cfg node.LogConfig) (*slog.Logger, *logging, error) {
+func Start(cfg node.LogConfig) (*slog.Logger, *Log, error) {
 	rest, named := parseGologLevel(os.Getenv("GOLOG_LOG_LEVEL"))
-	logs := &logging{levels: logLevels{format: golog.PlaintextOutput, configured: levelSet{rest: rest, named: named}}}
+	logs := &Log{Levels: Levels{format: golog.PlaintextOutput, configured: levelSet{rest: rest, named: named}}}
 	if cfg.Format == "json" {
-		logs.levels.format = golog.JSONOutput
+		logs.Levels.format = golog.JSONOutput
 	}
-	if err := logs.levels.configure(cfg.Level); err != nil {
+	if err := logs.Levels.Configure(cfg.Level); err != nil {
 		return nil, nil, err
 	}
-	unlimited := recording{Handler: readable{golog.SlogHandler()}, log: &logs.recent}
-	handler := exempting{limitHandler{unlimited, new(logLimiter)}, unlimited, named}
+	unlimited := recording{Handler: readable{golog.SlogHandler()}, log: &logs.Recent}
+	handler := exempting{limitHandler{unlimited, new(Limiter)}, unlimited, named}
 	gologshim.SetDefaultHandler(handler)
 	log.SetFlags(0)
 	log.SetOutput(slog.NewLogLogger(handler.WithAttrs([]slog.Attr{slog.String("logger", "go")}), slog.LevelDebug).Writer())
-	return slog.New(handler).With("logger", ownLogger), logs, nil
+	return slog.New(handler).With("logger", OwnLogger), logs, nil
 }
 
 // parseGologLevel parses a value of GOLOG_LOG_LEVEL, such as "warn,dht=debug". rest is the level without a name, or nil. Invalid items
@@ -81,7 +82,7 @@ func gologConfig(own golog.LogLevel, rest *golog.LogLevel, named map[string]golo
 	if libraries < golog.LevelError {
 		construction = max(libraries, golog.LevelInfo)
 	}
-	levels := map[string]golog.LogLevel{ownLogger: own, "p2p-config": construction}
+	levels := map[string]golog.LogLevel{OwnLogger: own, "p2p-config": construction}
 	maps.Copy(levels, named)
 	return golog.Config{Format: golog.PlaintextOutput, Level: libraries, Stderr: true, SubsystemLevels: levels}
 }

@@ -1,4 +1,4 @@
-package main
+package config
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -19,7 +20,7 @@ import (
 func checkTOML(file string, text []byte) error {
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) {
-			return node.NewError(node.CodeBadConfig, nil, fmt.Sprintf("%s:%d: the line is not UTF-8\n%d| %s", file, i+1, i+1, plainLines(string(line))),
+			return node.NewError(node.CodeBadConfig, nil, fmt.Sprintf("%s:%d: the line is not UTF-8\n%d| %s", file, i+1, i+1, display.PlainLines(string(line))),
 				"save the file as UTF-8")
 		}
 	}
@@ -61,7 +62,7 @@ func unknownKeys(file string, e *toml.StrictMissingError) error {
 		key := strings.Join(e.Errors[i].Key(), ".")
 		names = append(names, fmt.Sprintf("%q", key))
 		excerpts = append(excerpts, strings.ReplaceAll(excerpt(&e.Errors[i]), "unknown field", "unknown key"))
-		if best := likelyKey(key); best != "" {
+		if best := LikelyKey(key); best != "" {
 			meant = append(meant, fmt.Sprintf("%q", best))
 		}
 	}
@@ -77,25 +78,25 @@ func unknownKeys(file string, e *toml.StrictMissingError) error {
 		what+strings.Join(names, ", ")+" in "+file+"\n"+strings.Join(excerpts, "\n---\n"), hint)
 }
 
-// likelyKey is the key that was meant by one that does not exist: the same one in another section, or one spelt alike.
-func likelyKey(key string) string {
+// LikelyKey is the key that was meant by one that does not exist: the same one in another section, or one spelt alike.
+func LikelyKey(key string) string {
 	var keys []string
 	last, best := key[strings.LastIndexByte(key, '.')+1:], ""
 	for _, s := range fileSettings() {
-		if strings.HasSuffix(s.key, "."+last) && (best == "" || edits(key, s.key) < edits(key, best)) {
-			best = s.key
+		if strings.HasSuffix(s.Key, "."+last) && (best == "" || display.Edits(key, s.Key) < display.Edits(key, best)) {
+			best = s.Key
 		}
-		keys = append(keys, s.key)
+		keys = append(keys, s.Key)
 	}
 	if best != "" {
 		return best
 	}
-	if best := closest(key, keys); best != "" {
+	if best := display.Closest(key, keys); best != "" {
 		return best
 	}
 	// A key at the top level, where its section was forgotten as well.
 	for _, k := range keys {
-		if _, name, ok := strings.Cut(k, "."); ok && closest(last, []string{name}) != "" {
+		if _, name, ok := strings.Cut(k, "."); ok && display.Closest(last, []string{name}) != "" {
 			return k
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package logging
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 func TestAFloodOfOneMessageIsCountedAndHidesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		log := slog.New(limitHandler{slog.NewTextHandler(&out, nil), new(logLimiter)})
+		log := slog.New(limitHandler{slog.NewTextHandler(&out, nil), new(Limiter)})
 		for i := range 1000 {
 			log.With("i", i).Error("again")
 		}
@@ -33,9 +33,9 @@ func TestAFloodOfOneMessageIsCountedAndHidesNoOther(t *testing.T) {
 }
 
 func TestLogLimiterBoundsTheKindsItKnows(t *testing.T) {
-	var s logLimiter
+	var s Limiter
 	for i := range 10 * logLimitKinds {
-		ok, _ := s.allow(fmt.Sprint(i), time.Now())
+		ok, _ := s.Allow(fmt.Sprint(i), time.Now())
 		require.True(t, ok)
 	}
 	require.LessOrEqual(t, len(s.kinds), logLimitKinds)
