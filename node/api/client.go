@@ -305,16 +305,7 @@ func (c *Client) Ask(ctx context.Context) (Agreements, error) {
 
 // SubmitJob submits a job to the network. Each call creates a new job.
 func (c *Client) SubmitJob(ctx context.Context, spec JobSpec) (Job, error) {
-	body, err := json.Marshal(spec)
-	if err != nil {
-		return Job{}, fmt.Errorf("encode job: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPost, "/v1/jobs", c.params(), body)
-	if err != nil {
-		return Job{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[Job](c, req)
+	return callJSON[Job](ctx, c, http.MethodPost, "/v1/jobs", c.params(), spec)
 }
 
 // Jobs returns the jobs of the topic, oldest first.
@@ -347,11 +338,7 @@ func (c *Client) CancelJob(ctx context.Context, job string) (Job, error) {
 
 // Stop asks the node to leave its network and exit. It returns once the node has accepted the request, not when it has exited.
 func (c *Client) Stop(ctx context.Context) error {
-	req, err := c.request(ctx, http.MethodPost, "/v1/stop", nil, nil)
-	if err != nil {
-		return err
-	}
-	_, err = do[json.RawMessage](c, req)
+	_, err := call[json.RawMessage](ctx, c, http.MethodPost, "/v1/stop", nil)
 	return err
 }
 

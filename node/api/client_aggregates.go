@@ -120,11 +120,7 @@ func (c *Client) SetGauge(ctx context.Context, name string, value float64, o Gau
 
 // DeleteGauge withdraws the node's gauge. If the node does not report it, the error is an *Error with the code not-found.
 func (c *Client) DeleteGauge(ctx context.Context, name string) (GaugeChange, error) {
-	req, err := c.request(ctx, http.MethodDelete, aggregatePath(name), c.params(), nil)
-	if err != nil {
-		return GaugeChange{}, err
-	}
-	return do[GaugeChange](c, req)
+	return call[GaugeChange](ctx, c, http.MethodDelete, aggregatePath(name), c.params())
 }
 
 // Aggregate returns the aggregate of a gauge. If no live member reports it, the error is an *Error with the code not-found.

@@ -4,8 +4,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
@@ -47,16 +45,7 @@ func (c *Client) RingReady(ctx context.Context, name, fingerprint string) (RingS
 }
 
 func (c *Client) sendRing(ctx context.Context, method, path string, v any) (RingSummary, error) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		return RingSummary{}, fmt.Errorf("encode the request: %w", err)
-	}
-	req, err := c.request(ctx, method, path, c.params(), body)
-	if err != nil {
-		return RingSummary{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[RingSummary](c, req)
+	return callJSON[RingSummary](ctx, c, method, path, c.params(), v)
 }
 
 // LeaveRingOptions are the options of LeaveRing. With the zero value, it returns once a handoff has begun.
@@ -68,11 +57,7 @@ type LeaveRingOptions struct {
 // LeaveRing makes the node leave a ring. Self is nil in the result if it has left. If it is no member, the code of the error is not-found.
 func (c *Client) LeaveRing(ctx context.Context, name string, o LeaveRingOptions) (RingSummary, error) {
 	query := c.params("wait", strconv.FormatBool(o.Wait), "force", strconv.FormatBool(o.Force))
-	req, err := c.request(ctx, http.MethodDelete, ringPath("/v1", name)+"/self", query, nil)
-	if err != nil {
-		return RingSummary{}, err
-	}
-	return do[RingSummary](c, req)
+	return call[RingSummary](ctx, c, http.MethodDelete, ringPath("/v1", name)+"/self", query)
 }
 
 // WatchRing yields the partitions that the node gains and loses, until ctx ends or the caller stops. The first change has all partitions

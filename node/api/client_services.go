@@ -5,7 +5,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
@@ -119,21 +118,13 @@ func (c *Client) RenewService(ctx context.Context, id string, r ServiceRenewal) 
 
 // StopRestarting is like Stop, but the node's instances keep their status for up to a minute, until it is back.
 func (c *Client) StopRestarting(ctx context.Context) error {
-	req, err := c.request(ctx, http.MethodPost, "/v1/stop", url.Values{"restarting": {"true"}}, nil)
-	if err != nil {
-		return err
-	}
-	_, err = do[json.RawMessage](c, req)
+	_, err := call[json.RawMessage](ctx, c, http.MethodPost, "/v1/stop", url.Values{"restarting": {"true"}})
 	return err
 }
 
 // DeregisterService removes an instance of the node and returns it. If there is none, the error is an *Error with the code not-found.
 func (c *Client) DeregisterService(ctx context.Context, id string) (ServiceInstance, error) {
-	req, err := c.request(ctx, http.MethodDelete, ownServicePath(id), nil, nil)
-	if err != nil {
-		return ServiceInstance{}, err
-	}
-	return do[ServiceInstance](c, req)
+	return call[ServiceInstance](ctx, c, http.MethodDelete, ownServicePath(id), nil)
 }
 
 // SetMaintenance sets the maintenance switch of one instance of the node, or for the ID "" that of the whole node.
@@ -146,14 +137,5 @@ func (c *Client) SetMaintenance(ctx context.Context, id string, m ServiceMainten
 }
 
 func putJSON[T any](ctx context.Context, c *Client, path string, v any) (none T, _ error) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		return none, fmt.Errorf("encode the request: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPut, path, nil, body)
-	if err != nil {
-		return none, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[T](c, req)
+	return callJSON[T](ctx, c, http.MethodPut, path, nil, v)
 }

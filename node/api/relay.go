@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // relay answers with a stream: it gives every item of seq to send, and a ping in every pause, until seq ends, the
@@ -94,10 +95,7 @@ func (r *relayed) item(write func() bool) bool {
 		r.last = now
 	}
 	if r.out.unflushed {
-		select {
-		case r.unflushed <- struct{}{}:
-		default:
-		}
+		wait.Signal(r.unflushed)
 	}
 	return more
 }

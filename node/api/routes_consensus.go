@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -130,37 +129,4 @@ func groupProblem(err error) *Error {
 		return problem(node.CodeConsensusRefused, err.Error(), "")
 	}
 	return nil
-}
-
-// Consensus returns the node's view of the voter group. Without configured voters, the error is an *Error with the code no-voters.
-func (c *Client) Consensus(ctx context.Context) (ConsensusStatus, error) {
-	return c.operateGroup(ctx, http.MethodGet, "")
-}
-
-// AddVoter adds a peer to the group, and returns once it votes. who is a peer ID, a name or a unique ID suffix.
-func (c *Client) AddVoter(ctx context.Context, who string) (ConsensusStatus, error) {
-	return c.operateGroup(ctx, http.MethodPut, "/voters/"+url.PathEscape(who))
-}
-
-// RemoveVoter removes a voter from the group. who is as for AddVoter.
-func (c *Client) RemoveVoter(ctx context.Context, who string) (ConsensusStatus, error) {
-	return c.operateGroup(ctx, http.MethodDelete, "/voters/"+url.PathEscape(who))
-}
-
-// ResetConsensus discards the node's consensus log and the group that it knows. See consensus.Client.Reset.
-func (c *Client) ResetConsensus(ctx context.Context) (ConsensusStatus, error) {
-	return c.operateGroup(ctx, http.MethodPost, "/reset")
-}
-
-// RecoverConsensus founds a successor group from the node's log. See consensus.Client.Recover.
-func (c *Client) RecoverConsensus(ctx context.Context) (ConsensusStatus, error) {
-	return c.operateGroup(ctx, http.MethodPost, "/recover")
-}
-
-func (c *Client) operateGroup(ctx context.Context, method, path string) (ConsensusStatus, error) {
-	req, err := c.request(ctx, method, consensusPath+path, nil, nil)
-	if err != nil {
-		return ConsensusStatus{}, err
-	}
-	return do[ConsensusStatus](c, req)
 }

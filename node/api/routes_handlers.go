@@ -56,9 +56,3 @@ func handlerStatusOf(h handler.Status) HandlerStatus {
 		Abandoned: Uint64(h.Abandoned), LastAbandoned: h.LastAbandoned,
 	}
 }
-
-// Handlers returns the node's handlers, in the order of its configuration.
-func (c *Client) Handlers(ctx context.Context) ([]HandlerStatus, error) {
-	page, err := get[Page[HandlerStatus]](ctx, c, "/v1/handlers", nil)
-	return page.Items, err
-}

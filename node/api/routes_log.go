@@ -28,13 +28,6 @@ type OrderParam struct {
 	Order string `query:"order" enum:"total" doc:"total: the total-order log, which all topics share; default: the topic's FIFO and causal events"`
 }
 
-// WithTotalOrder returns a copy of the client whose WatchBroadcast and consumer methods use the total-order log.
-func (c *Client) WithTotalOrder() *Client {
-	d := *c
-	d.order = OrderTotal
-	return &d
-}
-
 func parseFence(given string) (f consensus.Fence, err error) {
 	if given == "" {
 		return f, nil

@@ -4,10 +4,8 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 	"unicode"
@@ -104,33 +102,4 @@ func (s *Server) revokeToken(_ context.Context, in *revokeTokenInput) (*output[T
 	}
 	s.cfg.Logger.Info("api token revoked", "name", t.name)
 	return &output[Token]{tokenOf(t)}, nil
-}
-
-// Tokens lists the tokens that the node accepts, sorted by name and without their secrets.
-func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
-	page, err := get[Page[Token]](ctx, c, tokensPath, nil)
-	return page.Items, err
-}
-
-// CreateToken creates a token that is valid on this node only. Pass its Secret, which cannot be read again, to WithToken.
-func (c *Client) CreateToken(ctx context.Context, spec TokenSpec) (Token, error) {
-	body, err := json.Marshal(spec)
-	if err != nil {
-		return Token{}, fmt.Errorf("encode token: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPost, tokensPath, nil, body)
-	if err != nil {
-		return Token{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[Token](c, req)
-}
-
-// RevokeToken revokes a token that CreateToken made, and returns it. Its open streams end with the code no-token.
-func (c *Client) RevokeToken(ctx context.Context, name string) (Token, error) {
-	req, err := c.request(ctx, http.MethodDelete, tokensPath+"/"+url.PathEscape(name), nil, nil)
-	if err != nil {
-		return Token{}, err
-	}
-	return do[Token](c, req)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -202,48 +201,4 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 		w.Detail, w.Hint = who+" declined the job: "+w.Cause, "see the log of a worker"
 	}
 	return w
-}
-
-// Workers returns the live workers of the topic and the others that have reported cells, with their parts in one job, or in all jobs if
-// job is "".
-func (c *Client) Workers(ctx context.Context, job string) ([]JobWorker, error) {
-	query := c.params()
-	if job != "" {
-		query.Set("job", job)
-	}
-	page, err := get[Page[JobWorker]](ctx, c, "/v1/workers", query)
-	return page.Items, err
-}
-
-// PauseJob stops the node's own work on a job until ResumeJob, also across restarts. It does nothing if the job has ended.
-func (c *Client) PauseJob(ctx context.Context, job string) (Job, error) {
-	return c.postToJob(ctx, job, "pause")
-}
-
-// RefuseJob is like PauseJob, but tells the submitter not to expect the node to work on the job.
-func (c *Client) RefuseJob(ctx context.Context, job string) (Job, error) {
-	return c.postToJob(ctx, job, "refuse")
-}
-
-// ResumeJob undoes PauseJob and RefuseJob.
-func (c *Client) ResumeJob(ctx context.Context, job string) (Job, error) {
-	return c.postToJob(ctx, job, "resume")
-}
-
-// RemoveJob removes a finished job that the node submitted from all connected nodes, and returns it as it was. For a running job or another
-// node's job, the error is an *Error with the code not-allowed.
-func (c *Client) RemoveJob(ctx context.Context, job string) (Job, error) {
-	req, err := c.request(ctx, http.MethodDelete, "/v1/jobs/"+url.PathEscape(job), c.params(), nil)
-	if err != nil {
-		return Job{}, err
-	}
-	return do[Job](c, req)
-}
-
-func (c *Client) postToJob(ctx context.Context, job, verb string) (Job, error) {
-	req, err := c.request(ctx, http.MethodPost, "/v1/jobs/"+url.PathEscape(job)+"/"+verb, c.params(), nil)
-	if err != nil {
-		return Job{}, err
-	}
-	return do[Job](c, req)
 }

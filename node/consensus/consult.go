@@ -9,6 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // standInAfter is how long a voter waits for the leader's keys before it publishes a change itself (guess: many rumor delays).
@@ -26,7 +27,7 @@ func (s *service) standIn(ctx context.Context) {
 			m.mu.Lock()
 			changed, last := m.changed, m.state.Last()
 			m.mu.Unlock()
-			if !sleep(ctx, standInAfter) {
+			if !wait.Sleep(ctx, standInAfter) {
 				return
 			}
 			if mutations := m.missingFrom(s.gossiped.Load(), id, changed, last); len(mutations) > 0 {
@@ -80,14 +81,14 @@ func (s *service) consult(ctx context.Context) {
 			if view, changed = s.group.View(); view.Leader == "" || view.RolledBack {
 				_ = s.await(ctx, changed) // the loop checks ctx
 			} else if reply, err := s.request(ctx, fsm.Request{Op: fsm.Query}); err != nil {
-				sleep(ctx, s.group.ElectionTimeout())
+				wait.Sleep(ctx, s.group.ElectionTimeout())
 			} else {
 				s.queried.Store(&picture{group: reply.Group, buckets: bucketsOf(reply.Group, reply.Index, reply.Holders), last: reply.Last})
 				s.written.fire()
 				break
 			}
 		}
-		if answered = view; !sleep(ctx, retryInterval) {
+		if answered = view; !wait.Sleep(ctx, retryInterval) {
 			return
 		}
 	}

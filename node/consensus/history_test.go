@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/grouptest"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 	"github.com/p2pnode/p2pnode/testnet/linearize"
 )
 
@@ -126,7 +127,7 @@ type subscriber struct {
 }
 
 func (s *subscriber) run(ctx context.Context, node *testNode) {
-	for at := (Cursor{}); sleep(ctx, retryInterval); {
+	for at := (Cursor{}); wait.Sleep(ctx, retryInterval); {
 		for d, err := range node.App().Read(ctx, at) {
 			if err != nil {
 				break

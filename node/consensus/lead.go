@@ -13,6 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 const (
@@ -41,7 +42,7 @@ func (s *service) Lead(ctx context.Context, l *group.Leader) {
 	for _, publish := range []func(context.Context) error{o.publishLocks, o.publishLog} {
 		wg.Go(func() {
 			// A write fails for reasons that the node's health reports, such as a full quota. See standIn.
-			for publish(ctx) != nil && sleep(ctx, time.Second) {
+			for publish(ctx) != nil && wait.Sleep(ctx, time.Second) {
 			}
 		})
 	}
@@ -85,7 +86,7 @@ func (o *office) insist(ctx context.Context, r fsm.Request) {
 		if err == nil && r.Op == fsm.Expire {
 			o.service.expired.Add(1)
 		}
-		if err == nil || !sleep(ctx, retryInterval) {
+		if err == nil || !wait.Sleep(ctx, retryInterval) {
 			return
 		}
 	}
@@ -168,7 +169,7 @@ func (o *office) publish(ctx context.Context, mutations []gossipstate.Mutation, 
 		if _, err := o.topic.Write(ctx, mutations...); err != nil {
 			return err
 		}
-		sleep(ctx, publishInterval)
+		wait.Sleep(ctx, publishInterval)
 	}
 	select {
 	case <-changed:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 var (
@@ -84,7 +85,7 @@ func Campaign(ctx context.Context, node Sessions, name string, o CampaignOptions
 			o.Waiting(holder, err)
 		}
 		if err != nil {
-			sleep(ctx, retryInterval)
+			wait.Sleep(ctx, retryInterval)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // picture is the merged content of the voters' keys. It is immutable. Within one group, service.picture never goes back.
@@ -97,10 +98,7 @@ func (s *service) updatePicture(id fsm.Group, previous, values map[publishedKey]
 	s.gossiped.Store(gossiped)
 	s.picture.Store(&p)
 	if behind {
-		select {
-		case s.verify <- struct{}{}:
-		default:
-		}
+		wait.Signal(s.verify)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // fetchRetry is the pause after no voter could supply a record.
@@ -133,7 +134,7 @@ func (r *reader) step(ctx context.Context) error {
 	case err == nil && reply.Group == r.at.Group && s.After >= r.at.Seq && s.Last() > r.at.Seq:
 		return r.deliverSegment(s)
 	}
-	sleep(ctx, fetchRetry)
+	wait.Sleep(ctx, fetchRetry)
 	return nil
 }
 

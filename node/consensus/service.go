@@ -6,7 +6,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
@@ -142,13 +141,4 @@ func (s *signal) fire() {
 		close(s.ch)
 		s.ch = nil
 	}
-}
-
-// sleep waits for d and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

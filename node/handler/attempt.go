@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // All are guesses.
@@ -31,7 +33,7 @@ func (h *handler) runWithBackoff(ctx context.Context, t trigger, undo func()) er
 	}
 	undo()
 	h.backoff = min(max(2*h.backoff, minBackoff), maxBackoff)
-	sleep(ctx, h.backoff)
+	wait.Sleep(ctx, h.backoff)
 	return err
 }
 
@@ -71,13 +73,4 @@ func (h *handler) abandon(t trigger, cause string) {
 		s.LastAbandoned = fmt.Sprintf("%s (%s): %s", t.name, t.id, cause)
 	})
 	h.log.Error("a handler has given up a trigger", "name", t.name, "id", t.id, "from", t.from, "cause", cause)
-}
-
-// sleep waits for d, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

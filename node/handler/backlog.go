@@ -6,6 +6,8 @@ import (
 	"container/list"
 	"context"
 	"sync"
+
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // change is the latest value of a key.
@@ -58,10 +60,7 @@ func (b *backlog) push(c *change) {
 		return
 	}
 	b.waiting[c.subject] = b.order.PushBack(c)
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(b.wake)
 }
 
 func (b *backlog) remove(s subject) {

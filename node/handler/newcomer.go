@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Both are guesses.
@@ -51,10 +52,10 @@ func (n *newcomer) awaitCatchUp(ctx context.Context, j *journal) bool {
 		return false
 	}
 	if n.created.IsZero() {
-		return sleep(ctx, catchUpTime)
+		return wait.Sleep(ctx, catchUpTime)
 	}
 	for range catchUpTime / time.Second {
-		if n.noteMembers(ctx, time.Now().Add(transferTime)); !sleep(ctx, time.Second) {
+		if n.noteMembers(ctx, time.Now().Add(transferTime)); !wait.Sleep(ctx, time.Second) {
 			return false
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // maxWaiting bounds a queue (guess).
@@ -27,10 +29,7 @@ func (q *queue) push(t trigger) (dropped bool) {
 		q.waiting = slices.Delete(q.waiting, 0, 1)
 	}
 	q.waiting = append(q.waiting, t)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(q.wake)
 	return dropped
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // All are guesses.
@@ -82,7 +83,7 @@ func (s *Service) maintain(ctx context.Context) error {
 	}
 	absent := absences{}
 	var asked time.Time
-	for sleep(ctx, maintainEvery) {
+	for wait.Sleep(ctx, maintainEvery) {
 		if !s.Gate.List().Authority(self) {
 			clear(absent)
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 const (
@@ -29,10 +30,7 @@ func (s *Service) maintainNames(ctx context.Context) error {
 				return err
 			}
 			if e.Old.Name != e.New.Name || e.Old.NameTaken != e.New.NameTaken {
-				select {
-				case changed <- struct{}{}:
-				default:
-				}
+				wait.Signal(changed)
 			}
 		}
 		return nil
@@ -48,7 +46,7 @@ func (s *Service) maintainNames(ctx context.Context) error {
 			if err := s.assignNames(ctx); err != nil {
 				s.Log.Debug("cannot record the names of the members; will retry", "error", err)
 			}
-			sleep(ctx, namesPause)
+			wait.Sleep(ctx, namesPause)
 		}
 	})
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Service is a node's part in the invites of its network. Set the fields before calling any method.
@@ -128,7 +129,7 @@ func (s *Service) join(ctx context.Context) error {
 		return s.redeem(ctx)
 	}
 	for {
-		if err := s.redeem(ctx); err != nil || !sleep(ctx, time.Second) {
+		if err := s.redeem(ctx); err != nil || !wait.Sleep(ctx, time.Second) {
 			return err
 		}
 	}
@@ -147,19 +148,9 @@ func (s *Service) awaitRefusal(ctx context.Context) bool {
 		if !admitted {
 			return true
 		}
-		if !sleep(ctx, time.Second) {
+		if !wait.Sleep(ctx, time.Second) {
 			return false
 		}
-	}
-}
-
-// sleep reports whether d has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

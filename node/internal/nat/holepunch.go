@@ -21,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/cache"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 const (
@@ -285,7 +286,7 @@ func (p *holePuncher) Trace(e *holepunch.Event) {
 		}
 	}
 	if punch.Err != "" {
-		signal(p.failed)
+		wait.Signal(p.failed)
 	}
 	p.log.Debug("hole punch", "peer", punch.Peer, "took", punch.Took, "error", punch.Err)
 	p.mu.Lock()

@@ -24,6 +24,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Values of Reachability.Status.
@@ -154,7 +155,7 @@ func (r *Manager) Run(ctx context.Context) error {
 	interfacesChanged := make(chan struct{}, 1)
 	loops.Go(func() { r.closeDeadLoop(ctx, interfacesChanged) })
 	if watch := r.cfg.WatchInterfaces; watch != nil {
-		loops.Go(func() { watch(ctx, func() { signal(interfacesChanged) }) })
+		loops.Go(func() { watch(ctx, func() { wait.Signal(interfacesChanged) }) })
 	}
 	for {
 		r.update()

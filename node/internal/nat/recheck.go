@@ -25,6 +25,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Limits of the rechecks. All are guesses.
@@ -45,7 +46,7 @@ func (r *Manager) recheckLoop(ctx context.Context) {
 	suspected := make(chan struct{}, 1)
 	suspect := func(is bool) {
 		if is {
-			signal(suspected)
+			wait.Signal(suspected)
 		}
 	}
 	connections := &network.NotifyBundle{

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // The times are guesses.
@@ -87,15 +88,7 @@ func newRelayKeeper(cfg *Config, punches *holePuncher) *relayKeeper {
 	return k
 }
 
-func (k *relayKeeper) notify() { signal(k.wake) }
-
-// signal puts a token into c, unless it holds one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (k *relayKeeper) notify() { wait.Signal(k.wake) }
 
 // retryNow ends the backoff of the relays that have failed, because this machine's network has changed.
 func (k *relayKeeper) retryNow() {

@@ -18,6 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
@@ -92,10 +93,7 @@ func (ts *Set) watchMembers(ctx context.Context) error {
 
 // MembersChanged schedules a rebuild of the worker list. Pending requests are coalesced.
 func (ts *Set) MembersChanged() {
-	select {
-	case ts.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(ts.changed)
 }
 
 func (ts *Set) refreshWorkers(ctx context.Context) {

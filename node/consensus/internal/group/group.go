@@ -22,6 +22,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 const (
@@ -48,16 +49,6 @@ func (id ID) String() string {
 		return ""
 	}
 	return hex.EncodeToString(id[:])
-}
-
-// ParseID is the inverse of ID.String.
-func ParseID(s string) (id ID, err error) {
-	b, err := hex.DecodeString(s)
-	if err != nil || len(b) != len(id) && s != "" {
-		return id, fmt.Errorf("group id %.80q: must be %d hexadecimal digits", s, 2*len(id))
-	}
-	copy(id[:], b)
-	return id, nil
 }
 
 // StateMachine is the deterministic state that the log builds. Its methods are called on one goroutine and must not block.
@@ -267,8 +258,5 @@ type signal chan struct{}
 func newSignal() signal { return make(signal, 1) }
 
 func (s signal) raise() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
+	wait.Signal(s)
 }

@@ -54,17 +54,3 @@ func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[no
 	s.netcheck.Store(&found)
 	return &output[node.Netcheck]{found}, nil
 }
-
-// Netcheck diagnoses connectivity to and from the node. If about names a peer, it tests the path to that peer from both sides.
-func (c *Client) Netcheck(ctx context.Context, about string) (node.Netcheck, error) {
-	req, err := c.request(ctx, http.MethodPost, "/v1/netcheck", params("peer", about), nil)
-	if err != nil {
-		return node.Netcheck{}, err
-	}
-	return do[node.Netcheck](c, req)
-}
-
-// LastNetcheck returns the result of the last netcheck. If none has run, the error is an *Error with the code not-found.
-func (c *Client) LastNetcheck(ctx context.Context) (node.Netcheck, error) {
-	return get[node.Netcheck](ctx, c, "/v1/netcheck", nil)
-}

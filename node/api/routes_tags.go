@@ -4,8 +4,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -53,24 +51,4 @@ func (s *Server) setTags(ctx context.Context, in *tagsInput) (*output[NodeTags],
 		return nil, s.fail(err, "")
 	}
 	return &output[NodeTags]{NodeTags(tags)}, nil
-}
-
-// Tags returns the node's tags.
-func (c *Client) Tags(ctx context.Context) (NodeTags, error) {
-	return get[NodeTags](ctx, c, tagsPath, nil)
-}
-
-// SetTags changes the node's tags and returns the result. An invalid change has no effect and returns an *Error with the code
-// validation.
-func (c *Client) SetTags(ctx context.Context, change TagChange) (NodeTags, error) {
-	body, err := json.Marshal(change)
-	if err != nil {
-		return NodeTags{}, fmt.Errorf("encode tags: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPatch, tagsPath, nil, body)
-	if err != nil {
-		return NodeTags{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[NodeTags](c, req)
 }

@@ -2,14 +2,11 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
 	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -199,54 +196,4 @@ func (s *Server) pong(ctx context.Context, id peer.ID) Pong {
 		p.Path = "relay"
 	}
 	return p
-}
-
-// Peers returns the connected peers, sorted by ID.
-func (c *Client) Peers(ctx context.Context) ([]Peer, error) {
-	page, err := get[Page[Peer]](ctx, c, "/v1/peers", nil)
-	return page.Items, err
-}
-
-// Connect connects the node to a peer, given as a multiaddr with /p2p/ or as a member. An *Error with the code peer-unreachable
-// has one line for each address that was tried.
-func (c *Client) Connect(ctx context.Context, addr string) (Peer, error) {
-	body, err := json.Marshal(PeerAddress{Addr: addr})
-	if err != nil {
-		return Peer{}, fmt.Errorf("encode address: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPost, "/v1/peers", nil, body)
-	if err != nil {
-		return Peer{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[Peer](c, req)
-}
-
-// Disconnect closes the node's connections to a peer and returns the peer's ID. If the peer is not connected, the error is an
-// *Error with the code not-found.
-func (c *Client) Disconnect(ctx context.Context, who string) (id string, err error) {
-	req, err := c.request(ctx, http.MethodDelete, "/v1/peers/"+url.PathEscape(who), nil, nil)
-	if err != nil {
-		return "", err
-	}
-	was, err := do[PeerAddress](c, req)
-	return strings.TrimPrefix(was.Addr, "/p2p/"), err
-}
-
-// Ping makes the node ping a peer count times, connecting first if necessary, and yields each result. An error ends the
-// sequence. The end of ctx yields no error.
-func (c *Client) Ping(ctx context.Context, who string, count int) iter.Seq2[Pong, error] {
-	return func(yield func(Pong, error) bool) {
-		path := "/v1/peers/" + url.PathEscape(who) + "/ping"
-		for e, err := range c.streamOf(ctx, http.MethodPost, path, params("count", strconv.Itoa(count))) {
-			if err != nil {
-				yield(Pong{}, err)
-				return
-			}
-			p, err := decodeEvent[Pong](e)
-			if !yield(p, err) || err != nil || p.Number == count {
-				return
-			}
-		}
-	}
 }

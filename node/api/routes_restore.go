@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -288,18 +287,4 @@ func (s *Server) failRestore(err error) *Error {
 		return problem(node.CodeNotAllowed, err.Error(), "repeat the restore on a node that network.authorities names")
 	}
 	return s.fail(err, "")
-}
-
-// Restore sends a backup to the node, which verifies all of it and then restores what it can; check the report's Missing. After an
-// *Error with the code bad-backup nothing has changed. A restore can be repeated. Errors from in are wrapped.
-func (c *Client) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (RestoreReport, error) {
-	query := params("topic", o.Topic, "prefix", o.Prefix, "from_network", o.FromNetwork,
-		"dry_run", strconv.FormatBool(o.DryRun), "no_keys", strconv.FormatBool(o.NoKeys))
-	if o.Overwrite { // a node of 0.3 rejects the parameter
-		query.Set("overwrite", "true")
-	}
-	if o.AccessOnly { // likewise
-		query.Set("access_only", "true")
-	}
-	return upload[RestoreReport](ctx, c, restorePath, query, "backup", in)
 }

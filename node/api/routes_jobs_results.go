@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -131,33 +129,4 @@ func (s *Server) retryJob(ctx context.Context, in *jobInput) (*output[Job], erro
 		return nil, s.failJob(err, in.ID)
 	}
 	return s.job(ctx, &jobInput{TopicParam: in.TopicParam, ID: job.ID.String()})
-}
-
-// JobResults yields the results of a job in the order of its input, and ends after an error. While the job runs, later results may
-// reflect a later moment than earlier ones.
-func (c *Client) JobResults(ctx context.Context, job string) iter.Seq2[JobResult, error] {
-	return func(yield func(JobResult, error) bool) {
-		for query := c.params(); ; {
-			page, err := get[Page[JobResult]](ctx, c, "/v1/jobs/"+url.PathEscape(job)+"/results", query)
-			if err != nil {
-				yield(JobResult{}, err)
-				return
-			}
-			for _, r := range page.Items {
-				if !yield(r, nil) {
-					return
-				}
-			}
-			if page.NextCursor == nil {
-				return
-			}
-			query.Set("cursor", *page.NextCursor)
-		}
-	}
-}
-
-// RetryJob runs the failed cells of an exec job that the node submitted again, and returns the job. It does nothing for a job that has
-// ended without failing. For a job that is running, cancelled or another node's, the error is an *Error with the code not-allowed.
-func (c *Client) RetryJob(ctx context.Context, job string) (Job, error) {
-	return c.postToJob(ctx, job, "retry")
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -109,13 +108,4 @@ func (s *Server) simFailure(err error) *Error {
 			"ask for fewer nodes, seeds or faults, or run it with 'p2pnode sim run'")
 	}
 	return s.fail(err, "")
-}
-
-// Simulate runs an experiment on the node. The node refuses large ones with the code validation; experiment.Run has higher limits.
-func (c *Client) Simulate(ctx context.Context, cfg experiment.Config) (SimResult, error) {
-	return get[SimResult](ctx, c, "/v1/sim", params(
-		"model", string(cfg.Model), "nodes", strconv.Itoa(cfg.Nodes), "fanout", strconv.Itoa(cfg.Fanout),
-		"interval", cfg.Interval.String(), "latency", cfg.Latency.String(), "loss", fmt.Sprint(cfg.Loss), "failed", fmt.Sprint(cfg.Failed),
-		"seeds", strconv.Itoa(cfg.Seeds), "seed", fmt.Sprint(cfg.Seed),
-	))
 }

@@ -31,13 +31,3 @@ func (s *Server) registerLink(api huma.API) {
 			return &output[Link]{Link{Link: link.String(), Topic: link.Topic}}, nil
 		})
 }
-
-// Link returns the link to a topic; "" selects that of the client. If the topic is not published, the error is an *Error with
-// the code not-allowed.
-func (c *Client) Link(ctx context.Context, topic string) (Link, error) {
-	query := c.params()
-	if topic != "" {
-		query.Set("topic", topic)
-	}
-	return get[Link](ctx, c, linkPath, query)
-}

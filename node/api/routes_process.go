@@ -5,8 +5,6 @@ package api
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"runtime/pprof"
 
@@ -150,44 +148,4 @@ func (s *Server) diagnostics(ctx context.Context, _ *struct{}) (*output[Diagnost
 		d.Settings = map[string]string{}
 	}
 	return &output[Diagnostics]{d}, nil
-}
-
-// Reload makes the node read its configuration again. If that is invalid, nothing changes and the error is an *Error with the code
-// validation.
-func (c *Client) Reload(ctx context.Context) (Reloaded, error) {
-	req, err := c.request(ctx, http.MethodPost, reloadPath, nil, nil)
-	if err != nil {
-		return Reloaded{}, err
-	}
-	return do[Reloaded](c, req)
-}
-
-// Settings returns the settings with which the node runs.
-func (c *Client) Settings(ctx context.Context) (Settings, error) {
-	return get[Settings](ctx, c, settingsPath, nil)
-}
-
-// LogLevels returns the node's log levels.
-func (c *Client) LogLevels(ctx context.Context) (LogLevels, error) {
-	return get[LogLevels](ctx, c, logLevelsPath, nil)
-}
-
-// SetLogLevels changes the node's log levels and returns the result. An invalid change has no effect and returns an *Error with
-// the code validation.
-func (c *Client) SetLogLevels(ctx context.Context, change LogLevelChange) (LogLevels, error) {
-	body, err := json.Marshal(change)
-	if err != nil {
-		return LogLevels{}, fmt.Errorf("encode log levels: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPatch, logLevelsPath, nil, body)
-	if err != nil {
-		return LogLevels{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[LogLevels](c, req)
-}
-
-// Diagnostics returns the settings, the recent log and profiles of the node's process.
-func (c *Client) Diagnostics(ctx context.Context) (Diagnostics, error) {
-	return get[Diagnostics](ctx, c, debugPath, nil)
 }

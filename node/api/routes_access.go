@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -368,30 +367,4 @@ func accessRuleOf(r gossipstate.Rule) AccessRule {
 		out.By, out.Since = replica.PeerOf(r.By).String(), claimedTime(r.Written)
 	}
 	return out
-}
-
-// Access returns the access list.
-func (c *Client) Access(ctx context.Context) (AccessList, error) {
-	return get[AccessList](ctx, c, "/v1/access", nil)
-}
-
-// ChangeAccess changes the access list. If the node is not an authority, the error is an *Error with the code no-authority.
-func (c *Client) ChangeAccess(ctx context.Context, change AccessChange) (AccessChanged, error) {
-	outcome, err := c.ChangeAccessOutcome(ctx, change)
-	return outcome.AccessChanged, err
-}
-
-// ChangeAccessOutcome is like ChangeAccess, but also reports whether a forget was local and what happened to the peer's shared
-// keys.
-func (c *Client) ChangeAccessOutcome(ctx context.Context, change AccessChange) (AccessOutcome, error) {
-	body, err := json.Marshal(change)
-	if err != nil {
-		return AccessOutcome{}, fmt.Errorf("encode change: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPost, "/v1/access", nil, body)
-	if err != nil {
-		return AccessOutcome{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[AccessOutcome](c, req)
 }

@@ -150,29 +150,3 @@ func attachmentOf(spec *MiningSpec) (worker.Attachment, error) {
 	}
 	return a, nil
 }
-
-// Mine sets the headers that the workers search. They stop unless it is called again within 5 s. If another miner uses the node and
-// topic, the error is an *Error with the code already-mining.
-func (c *Client) Mine(ctx context.Context, spec MiningSpec) (Miner, error) {
-	body, err := json.Marshal(spec)
-	if err != nil {
-		return Miner{}, fmt.Errorf("encode the request: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPut, "/v1/mining", c.params(), body)
-	if err != nil {
-		return Miner{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[Miner](c, req)
-}
-
-// Miners returns the node's own mining, and then that of the other nodes that are mining. With wait, the node answers when
-// one of its own jobs has ended, or after a second.
-func (c *Client) Miners(ctx context.Context, wait bool) ([]Miner, error) {
-	query := c.params()
-	if wait {
-		query.Set("wait", "true")
-	}
-	page, err := get[Page[Miner]](ctx, c, "/v1/mining", query)
-	return page.Items, err
-}

@@ -75,20 +75,6 @@ func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 	return p
 }
 
-// WithStaleWarning returns a copy of the client that calls warn whenever a node that is not current on the topic
-// answers a read of keys or begins a watch. state is "syncing", "cut-off" or "not-admitted".
-func (c *Client) WithStaleWarning(warn func(state string)) *Client {
-	d := *c
-	d.conn.OnStale = nil
-	if warn != nil {
-		d.conn.OnStale = new(func(state string) error {
-			warn(state)
-			return nil
-		})
-	}
-	return &d
-}
-
 // resumeWithState returns seq. If the request resumes a stream, seq first waits while the node has nothing of topic t,
 // as on a new disk: the reader would take all that it knows for removed. t may be nil.
 func resumeWithState[T any](

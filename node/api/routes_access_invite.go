@@ -4,9 +4,7 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -118,23 +116,4 @@ func (s *Server) revokeInvite(ctx context.Context, in *revokeInviteInput) (*outp
 		return nil, s.failAccess(ctx, err, "")
 	}
 	return &output[RevokedInvite]{RevokedInvite{in.ID, changed}}, nil
-}
-
-// CreateInvite creates an invite. If the node is not an authority, the error is an *Error with the code no-authority.
-func (c *Client) CreateInvite(ctx context.Context, r InviteRequest) (CreatedInvite, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return CreatedInvite{}, err
-	}
-	req, err := c.request(ctx, http.MethodPost, invitesPath, nil, body)
-	if err != nil {
-		return CreatedInvite{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[CreatedInvite](c, req)
-}
-
-// RevokeInvite makes an invite admit no more peers. Its members stay.
-func (c *Client) RevokeInvite(ctx context.Context, id string) (RevokedInvite, error) {
-	return call[RevokedInvite](ctx, c, http.MethodDelete, invitesPath+"/"+url.PathEscape(id), nil)
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -149,35 +148,4 @@ func (s *Server) explainStop(e *Error, r *http.Request) {
 	if _, err := s.node.Topic(r.URL.Query().Get("topic")); err != nil {
 		*e = *s.fail(err, "")
 	}
-}
-
-// Topics lists the topics that the node is on or knows of.
-func (c *Client) Topics(ctx context.Context) (Topics, error) {
-	return get[Topics](ctx, c, topicsPath, nil)
-}
-
-// JoinTopic makes the node join a topic, as node.Node.JoinTopic does, and returns the new list.
-func (c *Client) JoinTopic(ctx context.Context, name string) (Topics, error) {
-	return c.changeTopic(ctx, http.MethodPut, name, nil)
-}
-
-// LeaveTopic makes the node leave a topic, as node.Node.LeaveTopic does, and returns the new list. Without force, the last holder
-// refuses with an *Error that has the code last-holder.
-func (c *Client) LeaveTopic(ctx context.Context, name string, force bool) (Topics, error) {
-	query := url.Values{}
-	if force {
-		query.Set("force", "true")
-	}
-	return c.changeTopic(ctx, http.MethodDelete, name, query)
-}
-
-func (c *Client) changeTopic(ctx context.Context, method, name string, query url.Values) (Topics, error) {
-	if wire.CheckName("topic", name) != nil { // it may not be a path segment
-		return Topics{}, invalid("path.topic", name, "must be 1 to 32 characters of a-z, 0-9 and -")
-	}
-	req, err := c.request(ctx, method, topicsPath+"/"+name, query, nil)
-	if err != nil {
-		return Topics{}, err
-	}
-	return do[Topics](c, req)
 }

@@ -105,15 +105,3 @@ func (s *Server) rtt(ctx context.Context, in *rttInput) (*output[RTT], error) {
 	}
 	return &output[RTT]{RTT{From: ends[0].String(), FromName: name(ends[0]), To: ends[1].String(), ToName: name(ends[1]), Seconds: rtt.Seconds()}}, nil
 }
-
-// Coordinates returns the members that have measured a network coordinate, sorted by ID.
-func (c *Client) Coordinates(ctx context.Context) ([]Coordinate, error) {
-	page, err := get[Page[Coordinate]](ctx, c, "/v1/coordinates", nil)
-	return page.Items, err
-}
-
-// RTT estimates the round-trip time between two members; "" means the node itself. If either has no coordinate, the error is an
-// *Error with the code no-coordinate.
-func (c *Client) RTT(ctx context.Context, from, to string) (RTT, error) {
-	return get[RTT](ctx, c, "/v1/rtt", params("from", from, "to", to))
-}

@@ -4,7 +4,6 @@ package api
 
 import (
 	"context"
-	"iter"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -54,10 +53,4 @@ func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), 
 			return false, out.sendNext(EventPut, memberStateOf(e.New))
 		})
 	}, nil
-}
-
-// FollowMembers yields EventPut for each member, then EventSynced, and then an event whenever a member appears, changes or is
-// forgotten. A slow reader misses only intermediate states. An error ends the sequence. The end of ctx yields no error.
-func (c *Client) FollowMembers(ctx context.Context) iter.Seq2[MemberChange, error] {
-	return watchStream(ctx, c, func() streamReader[MemberChange] { return &memberReader{known: map[string]MemberState{}} })
 }

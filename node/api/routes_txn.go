@@ -6,12 +6,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"time"
-	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -196,30 +194,4 @@ type TxnOptions struct {
 	DryRun      bool          // only list the changes
 	Wait        string        // as in WriteOptions
 	WaitTimeout time.Duration // as in WriteOptions
-}
-
-// Transact writes txn atomically. If a condition does not hold on the node, the error has the code version-conflict.
-func (c *Client) Transact(ctx context.Context, txn Txn, o TxnOptions) (TxnResult, error) {
-	for _, key := range txn.keys() {
-		if !utf8.ValidString(key) { // JSON would turn it into another key
-			return TxnResult{}, problem(node.CodeBadKey, fmt.Sprintf("key %q: it is not UTF-8", clip(key)), "")
-		}
-	}
-	body, err := json.Marshal(txn)
-	if err != nil {
-		return TxnResult{}, err
-	}
-	if len(body) > MaxTxnBytes {
-		return TxnResult{}, problem(node.CodeValueTooLarge, fmt.Sprintf("the transaction takes more than %d MiB as JSON", MaxTxnBytes>>20), splitHint)
-	}
-	query := c.params("wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
-	if o.DryRun {
-		query.Set("dry_run", "true")
-	}
-	req, err := c.request(ctx, http.MethodPost, txnPath, query, body)
-	if err != nil {
-		return TxnResult{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[TxnResult](c, req)
 }

@@ -44,11 +44,29 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 
 // get fetches path and decodes the answer.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values) (T, error) {
-	req, err := c.request(ctx, http.MethodGet, path, query, nil)
+	return call[T](ctx, c, http.MethodGet, path, query)
+}
+
+// call makes a request without a body, and decodes the answer.
+func call[T any](ctx context.Context, c *Client, method, path string, query url.Values) (answer T, err error) {
+	req, err := c.request(ctx, method, path, query, nil)
 	if err != nil {
-		var none T
-		return none, err
+		return answer, err
 	}
+	return do[T](c, req)
+}
+
+// callJSON is like call, and sends body as JSON.
+func callJSON[T any](ctx context.Context, c *Client, method, path string, query url.Values, body any) (answer T, err error) {
+	encoded, err := json.Marshal(body)
+	if err != nil {
+		return answer, fmt.Errorf("encode the request for %s: %w", path, err)
+	}
+	req, err := c.request(ctx, method, path, query, encoded)
+	if err != nil {
+		return answer, err
+	}
+	req.Header.Set("Content-Type", "application/json")
 	return do[T](c, req)
 }
 

@@ -5,7 +5,6 @@ package api
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -60,18 +59,4 @@ type DeletePrefixOptions struct {
 	DryRun      bool          // only list the keys
 	Wait        string        // as in WriteOptions
 	WaitTimeout time.Duration // as in WriteOptions
-}
-
-// DeletePrefix deletes, in one atomic write, the shared keys and the node's own ~/ keys that begin with prefix, which must not be
-// empty. It is not an error if there are none.
-func (c *Client) DeletePrefix(ctx context.Context, prefix string, o DeletePrefixOptions) (DeletedKeys, error) {
-	query := c.params("prefix", prefix, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
-	if o.DryRun {
-		query.Set("dry_run", "true")
-	}
-	req, err := c.request(ctx, http.MethodDelete, "/v1/state", query, nil)
-	if err != nil {
-		return DeletedKeys{}, err
-	}
-	return do[DeletedKeys](c, req)
 }

@@ -60,9 +60,3 @@ func accessEventOf(e gossipstate.AccessEvent) AccessEvent {
 	}
 	return out
 }
-
-// AccessLog returns the most recent changes of the access list. In an open network the error is an *Error with the code
-// open-network.
-func (c *Client) AccessLog(ctx context.Context) (AccessLog, error) {
-	return get[AccessLog](ctx, c, accessLogPath, nil)
-}

@@ -5,10 +5,7 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"net/http"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -110,19 +107,4 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		report.KeysKept, report.KeysRemoved = report.KeysKept+t.Kept, report.KeysRemoved+t.Removed
 	}
 	return &output[RemovalReport]{report}, nil
-}
-
-// RemoveMember retires or revokes a member, on an authority. It can take minutes. If something would be lost, the error is an *Error
-// with the code cannot-retire.
-func (c *Client) RemoveMember(ctx context.Context, r Removal) (RemovalReport, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return RemovalReport{}, fmt.Errorf("encode removal: %w", err)
-	}
-	req, err := c.request(ctx, http.MethodPost, removePath, nil, body)
-	if err != nil {
-		return RemovalReport{}, err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	return do[RemovalReport](c, req)
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 const (
@@ -202,29 +201,4 @@ func (s *Server) saveLog(ctx context.Context, n *node.Node, hasVoters bool, repo
 	records, last := log.Records()
 	report.Log = &BackupLog{Uint64(records), Uint64(last), Uint64(log.Token())}
 	return log.Parts()
-}
-
-// Backup writes a backup of the node's network to out, and verifies it on the way. Check the report's Missing: a backup is made even if
-// some topics or the log cannot be read. Errors from out are wrapped.
-func (c *Client) Backup(ctx context.Context, out io.Writer) (BackupReport, error) {
-	req, err := c.request(ctx, http.MethodGet, backupPath, nil, nil)
-	if err != nil {
-		return BackupReport{}, err
-	}
-	resp, err := c.send(req)
-	if err != nil {
-		return BackupReport{}, err
-	}
-	defer resp.Body.Close()
-	sink := &tail{out: out}
-	report, err := VerifyBackup(io.TeeReader(resp.Body, sink))
-	switch {
-	case sink.err != nil:
-		return BackupReport{}, fmt.Errorf("writing the backup: %w", sink.err)
-	case errors.Is(err, errBackupTruncated):
-		return report, c.failed(req, apiclient.ErrStreamEnded)
-	case err != nil:
-		return report, c.failed(req, err)
-	}
-	return report, nil
 }
