@@ -16,35 +16,26 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	ma "github.com/multiformats/go-multiaddr"
 	madns "github.com/multiformats/go-multiaddr-dns"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 // simNet is a simulated network in virtual time: QUIC, 10 ms each way.
-type simNet struct{ *simnet.Simnet }
+type simNet struct{ *quicnet.Network }
 
 func newSimNet(t *testing.T) simNet {
-	n := &simnet.Simnet{LatencyFunc: simnet.StaticLatency(10 * time.Millisecond), Logger: slog.New(slog.DiscardHandler)}
-	n.Start()
-	t.Cleanup(n.Close)
+	n := quicnet.New(t, simnet.StaticLatency(10*time.Millisecond))
 	return simNet{n}
 }
 
 func (n simNet) host(t *testing.T, ip string, key crypto.PrivKey) host.Host {
 	t.Helper()
-	link := simnet.LinkSettings{BitsPerSecond: 20 * simlibp2p.OneMbps}
-	h, err := libp2p.New(
-		libp2p.Identity(key),
-		libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
-		simlibp2p.QUICSimnet(n.Simnet, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(),
-		libp2p.ResourceManager(&network.NullResourceManager{}),
-		libp2p.UDPBlackHoleSuccessCounter(nil), // else a long outage stops all later dials
-	)
-	require.NoError(t, err)
+	// Without the last option, a long outage stops all later dials.
+	h := n.Host(ip, 20e6, libp2p.Identity(key), libp2p.UDPBlackHoleSuccessCounter(nil))
 	t.Cleanup(func() { h.Close() })
 	return h
 }

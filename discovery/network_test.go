@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -18,17 +17,17 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/testnet/bubble"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 // cluster is some nodes on a simulated network in virtual time: QUIC, 10 ms each way.
 type cluster struct {
 	t     *testing.T
-	net   *simnet.Simnet
+	net   *quicnet.Network
 	split atomic.Pointer[func(ip net.IP) int] // packets pass only within one part
 	nodes []*node
 }
@@ -41,15 +40,14 @@ type node struct {
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
-	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
-		if part := c.split.Load(); part != nil && (*part)(p.From.(*net.UDPAddr).IP) != (*part)(p.To.(*net.UDPAddr).IP) {
-			return 1000 * time.Hour // as good as dropped
+	c := &cluster{t: t}
+	c.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
+		from, to := quicnet.Ends(p)
+		if part := c.split.Load(); part != nil && (*part)(from) != (*part)(to) {
+			return quicnet.Lost
 		}
 		return 10 * time.Millisecond
-	}
-	c.net.Start()
-	t.Cleanup(c.net.Close)
+	})
 	return c
 }
 
@@ -63,17 +61,8 @@ func (c *cluster) host(i int, more ...libp2p.Option) host.Host {
 // hostOf is host for a node with this key.
 func (c *cluster) hostOf(key crypto.PrivKey, i int, more ...libp2p.Option) host.Host {
 	c.t.Helper()
-	link := simnet.LinkSettings{BitsPerSecond: 20 * simlibp2p.OneMbps}
-	opts := append([]libp2p.Option{
-		libp2p.Identity(key),
-		libp2p.ListenAddrStrings(fmt.Sprintf("/ip4/1.0.0.%d/udp/8000/quic-v1", i+1)),
-		simlibp2p.QUICSimnet(c.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(),
-		libp2p.ResourceManager(&network.NullResourceManager{}),
-		libp2p.UDPBlackHoleSuccessCounter(nil), // else enough dials in vain stop all later ones
-	}, more...)
-	h, err := libp2p.New(opts...)
-	require.NoError(c.t, err)
+	keepDialling := libp2p.UDPBlackHoleSuccessCounter(nil) // otherwise many failed dials stop all later ones
+	h := c.net.Host(fmt.Sprint("1.0.0.", i+1), 20e6, libp2p.Identity(key), keepDialling, libp2p.ChainOptions(more...))
 	c.t.Cleanup(func() { h.Close() })
 	return h
 }

@@ -3,7 +3,6 @@ package docs_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -17,9 +16,7 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
@@ -29,6 +26,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 func TestSubscriberSnippetsAreTheTestedCode(t *testing.T) {
@@ -134,18 +132,14 @@ func TestSubscriberSnippetsReadEveryWorkload(t *testing.T) {
 // simulation is a network of two nodes in virtual time.
 type simulation struct {
 	t      *testing.T
-	net    *simnet.Simnet
+	net    *quicnet.Network
 	hosts  []host.Host // the nodes first
 	topics []*replica.Topic
 	want   map[string]string
 }
 
 func simulate(t *testing.T) *simulation {
-	n := &simulation{t: t, want: map[string]string{}, net: &simnet.Simnet{
-		LatencyFunc: simnet.StaticLatency(5 * time.Millisecond), Logger: slog.New(slog.DiscardHandler),
-	}}
-	n.net.Start()
-	t.Cleanup(n.net.Close)
+	n := &simulation{t: t, want: map[string]string{}, net: quicnet.New(t, simnet.StaticLatency(5*time.Millisecond))}
 	for range 2 {
 		h, ps := n.host(crypto.Ed25519)
 		cfg := replica.DefaultConfig("example")
@@ -164,11 +158,7 @@ func simulate(t *testing.T) *simulation {
 func (n *simulation) host(keyType int) (host.Host, *pubsub.PubSub) {
 	key, _, err := crypto.GenerateKeyPair(keyType, 0)
 	require.NoError(n.t, err)
-	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
-	h, err := libp2p.New(libp2p.Identity(key), libp2p.ListenAddrStrings(fmt.Sprintf("/ip4/1.0.0.%d/udp/8000/quic-v1", len(n.hosts)+1)),
-		simlibp2p.QUICSimnet(n.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}))
-	require.NoError(n.t, err)
+	h := n.net.Host(fmt.Sprint("1.0.0.", len(n.hosts)+1), 0, libp2p.Identity(key))
 	n.t.Cleanup(func() { h.Close() })
 	n.hosts = append(n.hosts, h)
 	ps, err := pubsub.NewGossipSub(n.t.Context(), h)

@@ -17,10 +17,8 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/record"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
@@ -30,6 +28,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
@@ -130,9 +129,7 @@ func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
 func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for the race detector; see package bubble
 	synctest.Test(t, func(t *testing.T) {
-		sim := &simnet.Simnet{LatencyFunc: simnet.StaticLatency(10 * time.Millisecond)}
-		sim.Start()
-		defer sim.Close()
+		sim := quicnet.New(t, simnet.StaticLatency(10*time.Millisecond))
 		ctx, cancel := context.WithCancel(t.Context())
 		var hosts []host.Host
 		var running sync.WaitGroup
@@ -144,12 +141,7 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 			}
 		}()
 		join := func(ip string, options ...libp2p.Option) (host.Host, *replica.Replica) {
-			link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
-			h, err := libp2p.New(append(options, libp2p.Identity(testseed.Key(t)),
-				libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
-				simlibp2p.QUICSimnet(sim, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-				libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}))...)
-			require.NoError(t, err)
+			h := sim.Host(ip, 0, append(options, libp2p.Identity(testseed.Key(t)))...)
 			hosts = append(hosts, h)
 			gossip, err := pubsub.NewGossipSub(ctx, h)
 			require.NoError(t, err)

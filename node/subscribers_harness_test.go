@@ -3,10 +3,8 @@ package node
 // This file runs whole nodes and their subscribers on a simulated network, in virtual time.
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -19,7 +17,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -30,6 +27,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
@@ -42,7 +40,7 @@ const (
 type simFeed struct {
 	t      *testing.T
 	access string
-	net    *simnet.Simnet
+	net    *quicnet.Network
 	lost   sync.Map // the IP addresses whose packets are lost
 	hosts  int
 
@@ -59,17 +57,15 @@ type simMember struct {
 }
 
 func startSimFeed(t *testing.T, access string, size int) *simFeed {
-	s := &simFeed{t: t, access: access, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
-	s.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
+	s := &simFeed{t: t, access: access}
+	s.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
 		for _, addr := range []net.Addr{p.From, p.To} {
 			if _, lost := s.lost.Load(addr.(*net.UDPAddr).IP.String()); lost {
-				return 1000 * time.Hour
+				return quicnet.Lost
 			}
 		}
 		return 10 * time.Millisecond
-	}
-	s.net.Start()
-	t.Cleanup(s.net.Close)
+	})
 	for i := range size {
 		cfg := localConfig(t, fmt.Sprint("member-", i))
 		cfg.Network.Listen = []string{quicAt(s.nextIP())}
@@ -113,8 +109,7 @@ func (s *simFeed) nextIP() string {
 }
 
 func (s *simFeed) transport() libp2p.Option {
-	link := simnet.LinkSettings{BitsPerSecond: cmp.Or(s.bitsPerSecond, 100*simlibp2p.OneMbps)}
-	return simlibp2p.QUICSimnet(s.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link})
+	return s.net.Transport(s.bitsPerSecond)
 }
 
 func (s *simFeed) entry() *simMember { return s.members[len(s.members)-1] }

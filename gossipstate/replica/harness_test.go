@@ -1,12 +1,10 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"path/filepath"
@@ -20,14 +18,13 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
@@ -38,7 +35,7 @@ type cluster struct {
 	timeLimits bool // see Config.TimeLimits
 
 	t       *testing.T
-	net     *simnet.Simnet
+	net     *quicnet.Network
 	latency time.Duration                           // of a packet from one node to another; set before the first node starts
 	blocked atomic.Pointer[func(from, to int) bool] // whether packets between the hosts with these indexes are lost
 	cut     sync.Map                                // IP addresses whose packets are lost both ways
@@ -112,19 +109,17 @@ func forgetfulPubsub() nodeOption {
 
 func newCluster(t *testing.T) *cluster {
 	testseed.SetGlobal(t) // replicas take their generators, salts and beat chains from crypto/rand
-	c := &cluster{t: t, latency: 10 * time.Millisecond, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
-	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
-		from, to := p.From.(*net.UDPAddr).IP, p.To.(*net.UDPAddr).IP
+	c := &cluster{t: t, latency: 10 * time.Millisecond}
+	c.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
+		from, to := quicnet.Ends(p)
 		c.bytes.Add(uint64(reflect.ValueOf(p).Elem().FieldByName("buf").Len()) + 28) // a Packet does not export its size
 		blocked := c.blocked.Load()
 		if c.isCut(from) || c.isCut(to) || blocked != nil && (*blocked)(indexAt(from), indexAt(to)) {
-			return 1000 * time.Hour // as good as dropped
+			return quicnet.Lost
 		}
 		c.lastPacket.Store(time.Now().UnixNano())
 		return c.latency + max(c.thaw(from), c.thaw(to))
-	}
-	c.net.Start()
-	t.Cleanup(c.net.Close)
+	})
 	return c
 }
 
@@ -154,16 +149,7 @@ func (c *cluster) newHost(key crypto.PrivKey, options ...libp2p.Option) (h host.
 	c.t.Helper()
 	ip := fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
 	c.hosts++
-	link := simnet.LinkSettings{BitsPerSecond: cmp.Or(c.bitsPerSecond, 100*simlibp2p.OneMbps)}
-	h, err := libp2p.New(
-		libp2p.ChainOptions(options...),
-		libp2p.Identity(key),
-		libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
-		simlibp2p.QUICSimnet(c.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(),
-		libp2p.ResourceManager(&network.NullResourceManager{}),
-	)
-	require.NoError(c.t, err)
+	h = c.net.Host(ip, c.bitsPerSecond, libp2p.ChainOptions(options...), libp2p.Identity(key))
 	return h, func() { c.cut.Store(ip, true) }
 }
 

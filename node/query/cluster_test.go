@@ -5,24 +5,21 @@ package query
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 const latency = 10 * time.Millisecond
@@ -47,9 +44,7 @@ type member struct {
 // connected to the two before it, so n0 must dial most of them.
 func newCluster(t *testing.T, n int, seed uint64, cfg Config) *cluster {
 	c := &cluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), killed: map[string]bool{}}
-	sim := &simnet.Simnet{Logger: slog.New(slog.DiscardHandler), LatencyFunc: c.delay}
-	sim.Start()
-	t.Cleanup(sim.Close)
+	sim := quicnet.New(t, c.delay)
 	for i := range n {
 		m := c.start(sim, i, cfg)
 		for j, other := range c.nodes {
@@ -71,15 +66,9 @@ func newCluster(t *testing.T, n int, seed uint64, cfg Config) *cluster {
 	}
 }
 
-func (c *cluster) start(sim *simnet.Simnet, i int, cfg Config) *member {
+func (c *cluster) start(sim *quicnet.Network, i int, cfg Config) *member {
 	t, ip := c.t, fmt.Sprintf("1.0.0.%d", i+1)
-	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
-	h, err := libp2p.New(
-		libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"), simlibp2p.QUICSimnet(sim, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}),
-		libp2p.UDPBlackHoleSuccessCounter(nil),
-	)
-	require.NoError(t, err)
+	h := sim.Host(ip, 0, libp2p.UDPBlackHoleSuccessCounter(nil))
 	ctx, cancel := context.WithCancel(context.Background())
 	ps, err := pubsub.NewGossipSub(ctx, h)
 	require.NoError(t, err)
@@ -105,8 +94,9 @@ func (c *cluster) start(sim *simnet.Simnet, i int, cfg Config) *member {
 func (c *cluster) delay(p *simnet.Packet) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.killed[p.From.(*net.UDPAddr).IP.String()] || c.killed[p.To.(*net.UDPAddr).IP.String()] || c.rng.Float64() < c.loss {
-		return 1000 * time.Hour // as good as dropped
+	from, to := quicnet.Ends(p)
+	if c.killed[from.String()] || c.killed[to.String()] || c.rng.Float64() < c.loss {
+		return quicnet.Lost
 	}
 	return latency
 }

@@ -11,12 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/assert"
@@ -27,19 +24,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 // newHosts returns hosts on one simulated subnet.
 func newHosts(t *testing.T, count int) (all []host.Host) {
-	net := &simnet.Simnet{Logger: slog.New(slog.DiscardHandler), LatencyFunc: func(*simnet.Packet) time.Duration { return 5 * time.Millisecond }}
-	net.Start()
-	t.Cleanup(net.Close)
-	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
+	net := quicnet.New(t, simnet.StaticLatency(5*time.Millisecond))
 	for i := range count {
-		h, err := libp2p.New(libp2p.ListenAddrStrings(fmt.Sprintf("/ip4/1.0.0.%d/udp/8000/quic-v1", i+1)),
-			simlibp2p.QUICSimnet(net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-			libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}))
-		require.NoError(t, err)
+		h := net.Host(fmt.Sprint("1.0.0.", i+1), 0)
 		t.Cleanup(func() { h.Close() })
 		all = append(all, h)
 	}

@@ -6,9 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	mathrand "math/rand/v2"
-	"net"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -22,12 +20,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 // Latency is the one-way delay of every packet.
@@ -38,7 +36,7 @@ type Cluster struct {
 	Nodes []*Node
 
 	t     *testing.T
-	net   *simnet.Simnet
+	net   *quicnet.Network
 	hosts int
 	apart atomic.Pointer[map[string]bool] // IP addresses on the far side of a partition
 	loss  atomic.Int64                    // percent
@@ -62,21 +60,20 @@ type Node struct {
 
 // New starts a cluster of n connected nodes.
 func New(t *testing.T, n int, configure ...func(*replica.Config)) *Cluster {
-	c := &Cluster{t: t, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
+	c := &Cluster{t: t}
 	c.apart.Store(&map[string]bool{})
 	var mu sync.Mutex
 	dice := mathrand.New(mathrand.NewPCG(1, 2))
-	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
+	c.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
 		mu.Lock()
 		lost := dice.Int64N(100) < c.loss.Load()
 		mu.Unlock()
-		if apart := *c.apart.Load(); lost || apart[p.From.(*net.UDPAddr).IP.String()] != apart[p.To.(*net.UDPAddr).IP.String()] {
-			return 1000 * time.Hour // as good as dropped
+		from, to := quicnet.Ends(p)
+		if apart := *c.apart.Load(); lost || apart[from.String()] != apart[to.String()] {
+			return quicnet.Lost
 		}
 		return Latency
-	}
-	c.net.Start()
-	t.Cleanup(c.net.Close)
+	})
 	for range n {
 		c.Add(configure...)
 	}
@@ -120,17 +117,10 @@ func (c *Cluster) Follow(n *Node) *Node {
 
 // newHost returns a host at a new address.
 func (n *Node) newHost() host.Host {
-	c, t := n.c, n.c.t
+	c := n.c
 	n.ip = fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
 	c.hosts++
-	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
-	h, err := libp2p.New(
-		libp2p.Identity(n.Key), libp2p.ListenAddrStrings("/ip4/"+n.ip+"/udp/8000/quic-v1"),
-		simlibp2p.QUICSimnet(c.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}),
-	)
-	require.NoError(t, err)
-	return h
+	return c.net.Host(n.ip, 0, libp2p.Identity(n.Key))
 }
 
 func (n *Node) start() {

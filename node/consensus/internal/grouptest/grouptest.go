@@ -7,8 +7,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,20 +22,18 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
-	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 const (
 	// Latency is the one-way delay of every packet.
 	Latency = 5 * time.Millisecond
-	// never is the delay of a dropped packet.
-	never = 1000 * time.Hour
 )
 
 // Runner is what a node runs on its replica. If it has a method StepDown(context.Context), an orderly stop calls that first.
@@ -48,7 +44,7 @@ type Cluster[T Runner] struct {
 	Nodes []*Node[T]
 
 	t     *testing.T
-	net   *simnet.Simnet
+	net   *quicnet.Network
 	build func(*Node[T], group.Config) T
 
 	mu    sync.Mutex
@@ -95,10 +91,8 @@ func New[T Runner](t *testing.T, nodes, voters int, build func(*Node[T], group.C
 
 // Prepare is like New, but starts no node.
 func Prepare[T Runner](t *testing.T, nodes, voters int, build func(*Node[T], group.Config) T) *Cluster[T] {
-	c := &Cluster[T]{t: t, build: build, hosts: map[string]*Node[T]{}, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
-	c.net.LatencyFunc = c.latency
-	c.net.Start()
-	t.Cleanup(c.net.Close)
+	c := &Cluster[T]{t: t, build: build, hosts: map[string]*Node[T]{}}
+	c.net = quicnet.New(t, c.latency)
 	var list []peer.ID
 	for i := range nodes {
 		if n := c.newNode(); i < voters {
@@ -133,9 +127,10 @@ func (c *Cluster[T]) Add() *Node[T] {
 func (c *Cluster[T]) latency(p *simnet.Packet) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	from, to := c.hosts[p.From.(*net.UDPAddr).IP.String()], c.hosts[p.To.(*net.UDPAddr).IP.String()]
+	fromIP, toIP := quicnet.Ends(p)
+	from, to := c.hosts[fromIP.String()], c.hosts[toIP.String()]
 	if from == nil || to == nil || !from.reaches(to) {
-		return never
+		return quicnet.Lost
 	}
 	return Latency + max(0, time.Until(from.resume), time.Until(to.resume))
 }
@@ -175,14 +170,8 @@ func (n *Node[T]) Start() {
 	p.ip = fmt.Sprintf("1.0.%d.%d", len(c.hosts)/250, len(c.hosts)%250+1)
 	c.hosts[p.ip] = n
 	c.mu.Unlock()
-	link := simnet.LinkSettings{BitsPerSecond: cmp.Or(n.BitsPerSecond, 1000*simlibp2p.OneMbps)}
+	p.host = c.net.Host(p.ip, cmp.Or(n.BitsPerSecond, 1e9), libp2p.Identity(n.key))
 	var err error
-	p.host, err = libp2p.New(
-		libp2p.Identity(n.key), libp2p.ListenAddrStrings("/ip4/"+p.ip+"/udp/8000/quic-v1"),
-		simlibp2p.QUICSimnet(c.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
-		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}),
-	)
-	require.NoError(t, err)
 	cfg := replica.DefaultConfig("test")
 	cfg.FirstSync, cfg.Description.Name = 0, n.Name
 	cfg.Store, _, err = store.Open(filepath.Join(n.Dir, "state.db"), time.Now())
