@@ -120,3 +120,17 @@ func TestAStreamReachesAMemberAfterItsRestart(t *testing.T) {
 		s.Close()
 	})
 }
+
+func TestFollowEndsWhenTheReplicaStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := layertest.New(t, 1).Nodes[0]
+		var errs []error
+		for _, err := range layer.Follow(t.Context(), n.Replica, n.Main, layerPrefix) {
+			if errs = append(errs, err); len(errs) == 1 {
+				n.Stop()
+			}
+		}
+		require.Len(t, errs, 2)
+		require.ErrorIs(t, errs[1], replica.ErrStopped)
+	})
+}

@@ -21,13 +21,24 @@ func (t *Topic) Track(ctx context.Context, prefix string) (*Tracker, error) {
 	if err := t.do(ctx, func(_ *loop, tt *topicState) { tt.feeds[f] = prefix }); err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() {
-		t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
-	})
+	go func() {
+		select {
+		case <-ctx.Done():
+			t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
+			return
+		case <-t.handle.left:
+		case <-t.r.idle:
+		}
+		select {
+		case f.wake <- struct{}{}:
+		default:
+		}
+	}()
 	return &Tracker{topic: &t.Reader, prefix: prefix, feed: f}, nil
 }
 
-// Changed returns a channel that receives a value after a change.
+// Changed returns a channel that receives a value after a change. It also receives one when the replica stops or leaves the
+// topic, after which Take returns the error.
 func (k *Tracker) Changed() <-chan struct{} { return k.feed.wake }
 
 // Take returns the events of all commits since the last call, and never part of a commit. The first call returns Lagged

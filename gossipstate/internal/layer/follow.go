@@ -2,11 +2,11 @@
 package layer
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -27,110 +27,89 @@ type Owner struct {
 // last thing yielded: replica.ErrStopped or that of ctx.
 func Follow(ctx context.Context, r *replica.Replica, topic *replica.Topic, prefix string) iter.Seq2[[]Owner, error] {
 	return func(yield func([]Owner, error) bool) {
-		var watchers sync.WaitGroup
-		defer watchers.Wait()
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		c := &changes{owners: map[peer.ID]bool{}, wake: make(chan struct{}, 1)}
-		watchers.Go(func() { cancel(c.watchKeys(ctx, topic, prefix)) })
-		if members, err := r.Topic(gossipstate.Members); err == nil && r.HasAuthorities() {
-			watchers.Go(func() { cancel(c.watchAccess(ctx, members)) })
-		}
-		known := map[peer.ID]bool{} // owners that had values in their last batch
-		for {
-			select {
-			case <-ctx.Done():
-				yield(nil, context.Cause(ctx))
-				return
-			case <-c.wake:
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		c, err := newCursor(ctx, r, topic, prefix)
+		for err == nil {
+			var batch []Owner
+			if batch, err = c.read(ctx); err != nil {
+				break
 			}
-			batch, err := list(ctx, topic, prefix, c.take(known), known)
-			if err != nil && ctx.Err() != nil {
-				err = context.Cause(ctx)
-			}
-			if !yield(batch, err) || err != nil {
+			if !yield(batch, nil) {
 				return
 			}
+			err = c.awaitChange(ctx)
 		}
+		yield(nil, cmp.Or(context.Cause(ctx), err))
 	}
 }
 
-// list reads the given owners, and records in known which of them have values.
-func list(ctx context.Context, topic *replica.Topic, prefix string, owners []peer.ID, known map[peer.ID]bool) ([]Owner, error) {
-	batch := make([]Owner, 0, len(owners))
-	for _, id := range owners {
-		values, err := topic.List(ctx, replica.ListOptions{Prefix: prefix, Owner: id})
+// cursor is the state of one call of Follow.
+type cursor struct {
+	topic   *replica.Topic
+	prefix  string
+	keys    *replica.Tracker
+	access  *replica.Tracker // nil in an open network
+	changed map[peer.ID]bool // the owners to read again
+	known   map[peer.ID]bool // the owners that had values in their last batch
+}
+
+func newCursor(ctx context.Context, r *replica.Replica, topic *replica.Topic, prefix string) (*cursor, error) {
+	members, err := r.Topic(gossipstate.Members)
+	if err != nil {
+		return nil, err
+	}
+	c := &cursor{topic: topic, prefix: prefix, changed: map[peer.ID]bool{}, known: map[peer.ID]bool{}}
+	if c.keys, err = topic.Track(ctx, prefix); err != nil {
+		return nil, err
+	}
+	if r.HasAuthorities() {
+		c.access, err = members.Track(ctx, gossipstate.AccessPrefix)
+	}
+	return c, err
+}
+
+func (c *cursor) awaitChange(ctx context.Context) (err error) {
+	var accessChanged <-chan struct{}
+	if c.access != nil {
+		accessChanged = c.access.Changed()
+	}
+	select {
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-c.keys.Changed():
+	case <-accessChanged:
+		maps.Copy(c.changed, c.known)
+		_, err = c.access.Take(ctx) // only empties the queue
+	}
+	return err
+}
+
+// read returns the owners that may have changed since the last call.
+func (c *cursor) read(ctx context.Context) ([]Owner, error) {
+	events, err := c.keys.Take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for e := range events {
+		switch e.Kind {
+		case replica.Put, replica.Deleted:
+			c.changed[e.New.Owner] = true
+		case replica.Lagged: // the snapshot that follows does not name owners that are gone
+			maps.Copy(c.changed, c.known)
+		}
+	}
+	batch := make([]Owner, 0, len(c.changed))
+	for _, id := range slices.Sorted(maps.Keys(c.changed)) {
+		values, err := c.topic.List(ctx, replica.ListOptions{Prefix: c.prefix, Owner: id})
 		if err != nil {
 			return nil, err
 		}
-		if known[id] = true; len(values) == 0 {
-			delete(known, id)
+		if c.known[id] = true; len(values) == 0 {
+			delete(c.known, id)
 		}
 		batch = append(batch, Owner{id, values})
 	}
+	clear(c.changed)
 	return batch, nil
-}
-
-// changes collects the owners that must be read again.
-type changes struct {
-	wake chan struct{} // holds a token while there is something to read
-
-	mu     sync.Mutex
-	owners map[peer.ID]bool
-	all    bool // every known owner too
-	synced bool // the first snapshot is complete
-}
-
-func (c *changes) watchKeys(ctx context.Context, topic *replica.Topic, prefix string) error {
-	for e, err := range topic.Watch(ctx, prefix) {
-		if err != nil {
-			return err
-		}
-		c.note(func() {
-			switch e.Kind {
-			case replica.Put, replica.Deleted:
-				c.owners[e.New.Owner] = true
-			case replica.Lagged: // the snapshot that follows does not name owners that are gone
-				c.all = true
-			case replica.Synced:
-				c.synced = true
-			}
-		})
-	}
-	return nil
-}
-
-func (c *changes) watchAccess(ctx context.Context, members *replica.Topic) error {
-	for _, err := range members.Watch(ctx, gossipstate.AccessPrefix) {
-		if err != nil {
-			return err
-		}
-		c.note(func() { c.all = true })
-	}
-	return nil
-}
-
-// note runs change under the lock, and wakes the reader once the first snapshot is complete.
-func (c *changes) note(change func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if change(); !c.synced {
-		return
-	}
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
-
-// take returns the owners to read, sorted, and forgets them.
-func (c *changes) take(known map[peer.ID]bool) []peer.ID {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.all {
-		maps.Copy(c.owners, known)
-	}
-	owners := slices.Sorted(maps.Keys(c.owners))
-	c.owners, c.all = map[peer.ID]bool{}, false
-	return owners
 }
