@@ -35,7 +35,7 @@ const (
 func (h *Holder) newLifetime() *lifetime.Engine {
 	return lifetime.New(lifetime.Config{
 		Self: h.Self, Trusted: h.cfg.KeepsKeys, Follower: h.cfg.Follower,
-		Keep: h.cfg.Keep, KeepAfter: h.cfg.KeepAfter, ForgetAfter: h.cfg.Liveness.ForgetAfter, TombstoneTTL: h.cfg.TombstoneTTL,
+		Retention: h.cfg.Retention, ForgetAfter: h.cfg.Liveness.ForgetAfter,
 	}, lifetime.Node{
 		Self: &h.Me.Self, Table: h.Live, Peer: h.LifetimePeer, Linked: h.syncPeers,
 		Lacks: func(member wire.ID, topic string) bool { return h.Lists.Lacks(member, topic) },

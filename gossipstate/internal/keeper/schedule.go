@@ -11,29 +11,34 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// DefaultAfter is the default of Config.After. Guess: longer than a reboot or an upgrade takes.
+// DefaultAfter is the default of Config.KeepAfter. Guess: longer than a reboot or an upgrade takes.
 const DefaultAfter = time.Hour
 
 // maxRankStep is how long the second candidate waits for the first. Guess: far longer than a rumor and a pull take.
 const maxRankStep = 30 * time.Second
 
-// Config says whether and when a node adopts.
-type Config struct {
+// Retention holds the user's settings for adoption and tombstones. The Config structs between replica and this package embed it.
+type Retention struct {
 	Keep         bool          // adopt; without it the node only maintains the copies that it has
-	After        time.Duration // how long an owner must be gone; 0 means DefaultAfter; at most half of ForgetAfter counts
-	ForgetAfter  time.Duration // liveness.Config.ForgetAfter
+	KeepAfter    time.Duration // how long an owner must be gone; 0 means DefaultAfter; at most half of ForgetAfter counts
 	TombstoneTTL time.Duration // how long a tombstone that hides nothing is kept
-	Retain       bool          // the node forgets no owner whose copy is needed, so adoption has no deadline
+}
+
+// Config determines whether and when a node adopts.
+type Config struct {
+	Retention
+	ForgetAfter time.Duration // liveness.Config.ForgetAfter
+	Retain      bool          // the node forgets no owner whose copy is needed, so adoption has no deadline
 }
 
 func (c *Config) after() time.Duration {
-	if c.After == 0 {
+	if c.KeepAfter == 0 {
 		return min(DefaultAfter, c.ForgetAfter/2)
 	}
-	return min(c.After, c.ForgetAfter/2)
+	return min(c.KeepAfter, c.ForgetAfter/2)
 }
 
-// rankStep shrinks with After, so that the last of liveness.MaxMembers candidates waits less than After.
+// rankStep shrinks with KeepAfter, so that the last of liveness.MaxMembers candidates waits less than KeepAfter.
 func (c *Config) rankStep() time.Duration { return min(maxRankStep, c.after()/16) }
 
 // period is how often a keeper looks for work: often enough that the first candidate acts before the second is due.

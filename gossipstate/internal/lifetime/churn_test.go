@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -41,7 +42,8 @@ func newAuthority(t *testing.T) *authority {
 	table, err := liveness.New(liveness.DefaultConfig(), a.id, a.clock)
 	require.NoError(t, err)
 	now := func() time.Time { return a.clock }
-	a.Engine = New(Config{Self: a.id, Trusted: true, Keep: true, ForgetAfter: 24 * time.Hour, TombstoneTTL: 168 * time.Hour}, Node{
+	retention := keeper.Retention{Keep: true, TombstoneTTL: 168 * time.Hour}
+	a.Engine = New(Config{Self: a.id, Trusted: true, Retention: retention, ForgetAfter: 24 * time.Hour}, Node{
 		Self: &policy.Self{ID: a.id, Published: true}, Table: table, Stored: now,
 		Peer:  func(wire.ID) Peer { return Peer{ListsTopics: true, Settles: true, Reviews: true} },
 		Spare: func(string) int { return 1 << 20 },

@@ -23,8 +23,8 @@ type Config struct {
 	Trusted  bool // shared keys are never given up by time alone
 	Follower bool // the node signs nothing
 
-	Keep                                 bool
-	KeepAfter, ForgetAfter, TombstoneTTL time.Duration
+	keeper.Retention
+	ForgetAfter time.Duration
 }
 
 // Node is how an Engine reads its node. None of the functions may call the Engine.
@@ -131,10 +131,7 @@ func New(cfg Config, node Node, rng *rand.Rand) *Engine {
 // Join adds a topic whose state is still empty, or replaces the topic of that name.
 func (e *Engine) Join(name string, state *gossipstate.State) {
 	t := &topic{Engine: e, name: name, state: state, pins: pins{off: true}}
-	t.keeper = keeper.New(e.cfg.Self, keeper.Config{
-		Keep: e.cfg.Keep, After: e.cfg.KeepAfter, ForgetAfter: e.cfg.ForgetAfter, TombstoneTTL: e.cfg.TombstoneTTL,
-		Retain: e.cfg.Trusted,
-	})
+	t.keeper = keeper.New(e.cfg.Self, keeper.Config{Retention: e.cfg.Retention, ForgetAfter: e.cfg.ForgetAfter, Retain: e.cfg.Trusted})
 	if old := e.topics[name]; old != nil {
 		t.pins.parts = old.pins.parts // for Erase
 	}
