@@ -81,7 +81,7 @@ func TestContactDuringAPartition(t *testing.T) {
 					c.connect(n, c.nodes[(i+1)%size.all])
 					c.connect(n, c.nodes[(i+2)%size.all])
 				}
-				time.Sleep(10 * time.Second)
+				c.settle()
 				require.Condition(t, allInState(t, ContactCurrent, c.nodes...))
 
 				few, most, began := c.nodes[:size.few], c.nodes[size.few:], time.Now()

@@ -84,8 +84,8 @@ func TestCustodyKeepsUnadoptedKeysOnAllNodes(t *testing.T) {
 		follower := c.start(asFollower(), forgettingSoon())
 		c.connect(follower, holder.node)
 		newcomer := c.custodian().boot(holder)
-		time.Sleep(15 * time.Second)
-		require.Equal(t, "left", outsider.status(t, writer.node))
+		within(t, 15*time.Second, "the outsider lists the writer again", func() bool { return outsider.status(t, writer.node) == "left" })
+		c.settle()
 		require.Equal(t, "v", follower.get(t, "k"))
 
 		time.Sleep(pastForgetting)
@@ -138,8 +138,8 @@ func TestCustodyBringsBackNoDeletedKey(t *testing.T) {
 		require.Equal(t, []string{"deleted-offline", "kept"}, n.listKeys(t, ListOptions{Tombstones: true}))
 
 		c.connect(stale.boot().node, n.node) // it has started alone, and so asks to keep the writer
-		time.Sleep(40 * time.Second)
-		require.True(t, c.equal(n.node, stale.node))
+		within(t, 40*time.Second, "both agree", func() bool { return c.equal(n.node, stale.node) })
+		c.settle()
 		require.Equal(t, []string{"deleted-offline", "kept"}, stale.listKeys(t, ListOptions{}))
 
 		writer.boot(n)

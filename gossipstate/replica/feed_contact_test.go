@@ -84,7 +84,7 @@ func TestSubscriberThatConnectsJustBeforeTheTopicIsPublishedGetsRumors(t *testin
 		f.authority.set(t, "tea", "3")
 		reader := f.start(asFollower(), asGuest(), underAuthorities(key))
 		reader.reach(f.authority)
-		time.Sleep(time.Second) // the streams of pubsub now wait at the gate
+		f.settle() // the streams of pubsub now wait at the gate
 		require.NoError(t, f.publish("main"))
 		requireRumor(t, f.authority, reader)
 		require.Equal(t, uint64(1), f.authority.count(CountReaders, "accepted"), "it has kept its connection")

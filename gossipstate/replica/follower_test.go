@@ -91,8 +91,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		})
 		time.Sleep(forgetAfter - 2*time.Minute)
 		require.Equal(t, "soon", follower.get(t, "gone"), "it has signed since")
-		time.Sleep(5 * time.Minute)
-		require.Empty(t, follower.get(t, "gone"))
+		within(t, 5*time.Minute, "the silent owner is forgotten", func() bool { return follower.get(t, "gone") == "" })
 		require.Zero(t, follower.digest(t, "members", p.id))
 	})
 }

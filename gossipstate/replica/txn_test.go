@@ -171,8 +171,7 @@ func TestBatchOverAnotherWritersKeysIsAtomic(t *testing.T) {
 		away.boot()
 		c.connect(away.node, reader)
 		away.requireSwitch(t, "map[a:20]", "map[b:10]")
-		time.Sleep(2 * time.Minute)
-		require.Zero(t, hidden())
+		within(t, 2*time.Minute, "the old values are withdrawn", func() bool { return hidden() == 0 })
 		require.Equal(t, "map[b:10]", away.batchesShown(t))
 	})
 }
