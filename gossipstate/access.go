@@ -51,7 +51,7 @@ type Access struct {
 	writers   *Writers
 	invites   map[ID]Invite
 	names     map[string]nameEntry // those in force, by key
-	nameOf    map[ID]nameEntry     // the same, by holder
+	nameOf    map[ID]nameEntry     // the same, by assignee
 
 	published    []string // sorted
 	keepPrefixes []string // of the entries under keepPrefix, sorted

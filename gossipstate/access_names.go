@@ -32,11 +32,11 @@ const (
 	nameFixed                    // an invite has given it
 )
 
-// nameEntry gives a name to its holder.
+// nameEntry gives a name to its assignee.
 type nameEntry struct {
 	kind       nameKind
-	generation Generation // in which the holder published a claimed name
-	holder     ID         // a member, or the key of an invite
+	generation Generation // in which the assignee published a claimed name
+	assignee   ID         // a member, or the key of an invite
 	name       string
 }
 
@@ -49,7 +49,7 @@ func validName(name string) bool {
 // encode inverts the generation, so that the older of two concurrent claims has the larger value and wins.
 func (e nameEntry) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{byte(e.kind)}, ^uint64(e.generation))
-	return append(append(b, e.holder[:]...), e.name...)
+	return append(append(b, e.assignee[:]...), e.name...)
 }
 
 func parseNameEntry(key string, v []byte) (e nameEntry, ok bool) {
@@ -60,7 +60,7 @@ func parseNameEntry(key string, v []byte) (e nameEntry, ok bool) {
 	return e, validName(e.name) && key == nameKey(e.name)
 }
 
-// readNames indexes the names whose holder is a member or a usable invite.
+// readNames indexes the names whose assignee is a member or a usable invite.
 func (a *Access) readNames() {
 	a.names, a.nameOf = map[string]nameEntry{}, map[ID]nameEntry{}
 	for _, key := range a.liveKeys(namePrefix) {
@@ -68,18 +68,18 @@ func (a *Access) readNames() {
 		if !ok || !a.mayHold(e) {
 			continue
 		}
-		if other, has := a.nameOf[e.holder]; has && other.kind >= e.kind { // a holder has one name
+		if other, has := a.nameOf[e.assignee]; has && other.kind >= e.kind { // an assignee has one name
 			continue
 		}
-		a.names[key], a.nameOf[e.holder] = e, e
+		a.names[key], a.nameOf[e.assignee] = e, e
 	}
 }
 
 func (a *Access) mayHold(e nameEntry) bool {
 	if e.kind != nameReserved {
-		return a.Member(e.holder)
+		return a.Member(e.assignee)
 	}
-	i, listed := a.invites[e.holder]
+	i, listed := a.invites[e.assignee]
 	return listed && i.Status(0) == InviteOpen
 }
 
@@ -96,9 +96,9 @@ func (a *Access) liveKeys(prefix string) (keys []string) {
 
 // NameHolder returns the member that a name belongs to, or the key of the invite that has reserved it. Names are compared
 // without regard to case.
-func (a *Access) NameHolder(name string) (holder ID, held bool) {
+func (a *Access) NameHolder(name string) (assignee ID, held bool) {
 	e, held := a.names[nameKey(name)]
-	return e.holder, held
+	return e.assignee, held
 }
 
 // FixedName returns the name that owner's invite gave it, or "". It replaces the name that owner publishes.
@@ -124,7 +124,7 @@ func (a *Access) AssignNames(claims []NameClaim, now uint64) (edit []Mutation) {
 	next := a.keptNames(claims, now)
 	named := map[ID]bool{}
 	for _, e := range next {
-		named[e.holder] = true
+		named[e.assignee] = true
 	}
 	room := nameRoom - len(a.liveKeys(AccessPrefix))
 	for _, c := range slices.SortedFunc(slices.Values(claims), a.compareClaims) {
@@ -151,7 +151,7 @@ func (a *Access) AssignNames(claims []NameClaim, now uint64) (edit []Mutation) {
 func (a *Access) keptNames(claims []NameClaim, now uint64) map[string]nameEntry {
 	kept := maps.Clone(a.names)
 	maps.DeleteFunc(kept, func(_ string, e nameEntry) bool {
-		return e.kind == nameReserved && a.invites[e.holder].Status(now) != InviteOpen
+		return e.kind == nameReserved && a.invites[e.assignee].Status(now) != InviteOpen
 	})
 	for _, c := range claims {
 		e, has := a.nameOf[c.Owner]
@@ -181,12 +181,12 @@ func (a *Access) compareClaims(x, y NameClaim) int {
 	return cmp.Or(cmp.Compare(admitted(x.Owner), admitted(y.Owner)), x.Owner.Compare(y.Owner))
 }
 
-// giveName gives the name of invite i, if it has one, to holder, unless it belongs to another.
-func (a *Access) giveName(i Invite, kind nameKind, holder ID) []Mutation {
+// giveName gives the name of invite i, if it has one, to assignee, unless it belongs to another.
+func (a *Access) giveName(i Invite, kind nameKind, assignee ID) []Mutation {
 	if other, held := a.NameHolder(i.Name); !validName(i.Name) || (held && other != i.Key) {
 		return nil
 	}
-	return []Mutation{a.put(nameKey(i.Name), nameEntry{kind: kind, holder: holder, name: i.Name}.encode())}
+	return []Mutation{a.put(nameKey(i.Name), nameEntry{kind: kind, assignee: assignee, name: i.Name}.encode())}
 }
 
 // freeName removes the entry of owner's name, if it has one.

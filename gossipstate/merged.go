@@ -167,7 +167,7 @@ func lost(old, winner, next Record) Record {
 func appendChange(events []Event, key string, old, next Record) []Event {
 	switch {
 	case next.Live() && old.Live() && old.Owner != next.Owner && old.Entry.Clock == next.Entry.Clock && old.write().SameValue(next.write()):
-		// only the holder has changed
+		// only the owner has changed
 	case next.Live() && (!old.Live() || old.Owner != next.Owner || !sameEntry(old.Entry, next.Entry)):
 		if !old.Live() {
 			old = Record{}

@@ -36,7 +36,7 @@ func (s *State) InBatch(r Record) bool {
 }
 
 // Latest returns the entry of the last write to a shared key, or the zero Record if no owner has an entry. An adopted copy ranks with
-// the clock and author of its original. Unlike Get, it ignores pins, and prefers a value to another holder's
+// the clock and author of its original. Unlike Get, it ignores pins, and prefers a value to another owner's
 // withdrawal of it.
 func (s *State) Latest(key string) Record {
 	var latest Record

@@ -161,7 +161,7 @@ func (n *Node) accessOrReaderProblems(list replica.AccessList) []feature.Problem
 	return n.accessProblems(list)
 }
 
-// reportAccess adds this node's standing in a network with authorities.
+// reportAccess adds this node's access status in a network with authorities.
 func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	list, err := n.replica.Access(ctx)
 	c := feature.Check{Name: "access", Status: CheckOK, Detail: "admitted as " + string(list.Role)}

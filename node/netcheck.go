@@ -162,7 +162,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 		Causes:    convert(c.Causes, func(p feature.Problem) Cause { return Cause{p.Code, p.Detail, p.Hint} }),
 		Addresses: convert(c.Addresses, func(a netcheck.AddressCheck) AddressCheck { return AddressCheck(a) }),
 		Relays:    convert(c.Relays, func(r netcheck.RelayCheck) RelayCheck { return RelayCheck(r) }),
-		Witnesses: convert(c.Witnesses, func(w netcheck.Witness) Witness {
+		Witnesses: convert(c.DialbackPeers, func(w netcheck.DialbackPeer) Witness {
 			return Witness{Peer: w.Peer.String(), Clock: w.Clock, Status: w.Status, Mapping: w.Mapping, Dials: dialsOf(w.Dials), Why: w.Why}
 		}),
 	}, nil

@@ -62,7 +62,7 @@ func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most 
 	cells := v.share(self)
 	if len(cells) < most {
 		for _, r := range v.repeats() {
-			if v.crew[r.owner].id == self {
+			if v.participants[r.owner].id == self {
 				cells = append(cells, r.cell)
 			}
 		}
@@ -89,7 +89,7 @@ func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []
 	me := member{id: self, seed: j.seed(self)}
 	var out []uint64
 	for c := range j.workers[self].lease.Cells.Values() {
-		beaten := slices.ContainsFunc(v.crew, func(m member) bool {
+		beaten := slices.ContainsFunc(v.participants, func(m member) bool {
 			return v.contests(m, self, c) && m.before(me, c)
 		})
 		if beaten || j.done.Contains(c) {
@@ -101,10 +101,10 @@ func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []
 
 // view is the state of a job, given the workers that are alive at one moment.
 type view struct {
-	j      *job
-	crew   []member        // the active workers, sorted by ID
-	leased RangeSet        // cells leased by the active workers
-	lost   map[uint64][]ID // for each unfinished cell, the workers that died while holding it
+	j            *job
+	participants []member        // the active workers, sorted by ID
+	leased       RangeSet        // cells leased by the active workers
+	lost         map[uint64][]ID // for each unfinished cell, the workers that died while holding it
 
 	program *programView // nil except in an exec job, which does not use lost
 }
@@ -137,10 +137,10 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 			m.lease = r.lease.Cells.Subtract(j.done)
 			m.brief = j.defined && now.Sub(r.moved) < briefLease && float64(j.cells.Numbers(m.lease)) < briefLease.Seconds()*j.problem.Rate()
 		}
-		v.crew = append(v.crew, m)
+		v.participants = append(v.participants, m)
 		v.leased = v.leased.Union(m.lease)
 	}
-	slices.SortFunc(v.crew, func(a, b member) int { return a.id.Compare(b.id) })
+	slices.SortFunc(v.participants, func(a, b member) int { return a.id.Compare(b.id) })
 	for _, w := range j.ids() {
 		r := j.workers[w]
 		if r.disregarded {
@@ -179,9 +179,9 @@ func (j *job) takesPart(w ID, workers int, now time.Time) bool {
 func (v view) share(self ID) []uint64 {
 	free := slices.DeleteFunc(v.window(), v.leased.Contains)
 	owners := make([]int, len(free))
-	total := make([]int, len(v.crew)) // free cells by owner
+	total := make([]int, len(v.participants)) // free cells by owner
 	var everybody, idle []int
-	for i, m := range v.crew {
+	for i, m := range v.participants {
 		everybody = append(everybody, i)
 		if m.lease.Empty() {
 			idle = append(idle, i)
@@ -192,16 +192,16 @@ func (v view) share(self ID) []uint64 {
 		total[owners[i]]++
 	}
 	var own, help []uint64
-	seen := make([]int, len(v.crew))
+	seen := make([]int, len(v.participants))
 	for i, c := range free {
 		o := owners[i]
 		seen[o]++
-		busy := !v.crew[o].lease.Empty() && !v.crew[o].brief
+		busy := !v.participants[o].lease.Empty() && !v.participants[o].brief
 		helped := busy && len(idle) > 0 && seen[o] > total[o]/2
 		switch {
-		case !helped && v.crew[o].id == self:
+		case !helped && v.participants[o].id == self:
 			own = append(own, c)
-		case helped && v.crew[v.first(c, idle)].id == self:
+		case helped && v.participants[v.first(c, idle)].id == self:
 			help = append(help, c)
 		}
 	}
@@ -209,9 +209,9 @@ func (v view) share(self ID) []uint64 {
 	return append(own, help...)
 }
 
-// window lists the lowest cells that are neither reported nor failed, 8 for each of the crew.
+// window lists the lowest cells that are neither reported nor failed, 8 for each participant.
 func (v view) window() []uint64 {
-	size := windowPerWorker * len(v.crew)
+	size := windowPerWorker * len(v.participants)
 	cells := make([]uint64, 0, size)
 	for gap := range NewRangeSet(v.j.cells.run()).Subtract(v.j.reported).Runs() {
 		for c := gap.Start; c < gap.End; c++ {
@@ -226,23 +226,23 @@ func (v view) window() []uint64 {
 	return cells
 }
 
-// repeat is a cell that must be scanned again, with the index into crew of the worker that should do it.
+// repeat is a cell that must be scanned again, with the index into participants of the worker that should do it.
 type repeat struct {
 	cell  uint64
 	owner int
 }
 
-// repeats assigns the lowest cells that were reported but do not count, 8 for each of the crew, and returns those that are free.
+// repeats assigns the lowest cells that were reported but do not count, 8 for each participant, and returns those that are free.
 func (v view) repeats() []repeat {
 	var out []repeat
 	var able []int
-	left, skipped := windowPerWorker*len(v.crew), 0
+	left, skipped := windowPerWorker*len(v.participants), 0
 	for c := range v.j.reported.Subtract(v.j.done).Values() {
 		if left--; left < 0 {
 			break
 		}
 		able = able[:0]
-		for i, m := range v.crew {
+		for i, m := range v.participants {
 			if v.j.mayRepeat(m.id, c) {
 				able = append(able, i)
 			}
@@ -261,14 +261,14 @@ func (v view) repeats() []repeat {
 	return out
 }
 
-// first returns the worker with the highest priority for cell among the given indices into crew, which must be sorted and not empty.
+// first returns the worker with the highest priority for cell among the given indices into participants, which must be sorted and not empty.
 // Workers that died while holding the cell come last.
 func (v view) first(cell uint64, among []int) int {
 	lost := v.lost[cell]
 	best, high, bad := -1, uint64(0), true
 	for _, i := range among {
-		score := mix(v.crew[i].seed, cell)
-		died := lost != nil && slices.Contains(lost, v.crew[i].id)
+		score := mix(v.participants[i].seed, cell)
+		died := lost != nil && slices.Contains(lost, v.participants[i].id)
 		if best < 0 || bad && !died || bad == died && score > high { // equal: the lower ID, which came earlier
 			best, high, bad = i, score, died
 		}

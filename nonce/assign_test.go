@@ -92,7 +92,7 @@ func TestLeaseOfTheDeadIsFreeAtOnceAndWhatTheyDidStaysDone(t *testing.T) {
 	x.done(1, 0, cells(0, 10))
 	x.lease(1, 10, 11, 12)
 	require.NotContains(t, x.assign(2, 1, 2), uint64(10))
-	taken := x.b.Assign(x.job, id(2), crew(2), x.now, 99)
+	taken := x.b.Assign(x.job, id(2), participants(2), x.now, 99)
 	require.Equal(t, Cell{Index: 10, Range: Range{Start: 50, End: 55}, Losses: 1}, taken[0])
 	require.Equal(t, uint64(50), x.progress(2).Done)
 	require.Len(t, x.assign(2, 2), 8)
@@ -153,13 +153,13 @@ func TestTwoLeasesOfOneCellAreSettledByAFixedOrder(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 0, 1, 2, 3, 4, 5)
 	x.lease(2, 2, 3, 4, 5, 6, 7)
-	one := x.b.Surrender(x.job, id(1), crew(1, 2), x.now)
-	two := x.b.Surrender(x.job, id(2), crew(1, 2), x.now)
+	one := x.b.Surrender(x.job, id(1), participants(1, 2), x.now)
+	two := x.b.Surrender(x.job, id(2), participants(1, 2), x.now)
 	both := slices.Sorted(slices.Values(slices.Concat(one, two)))
 	require.Equal(t, []uint64{2, 3, 4, 5}, both, "each shared cell is given up by exactly one")
-	require.Empty(t, x.b.Surrender(x.job, id(1), crew(1), x.now), "the dead claim nothing")
+	require.Empty(t, x.b.Surrender(x.job, id(1), participants(1), x.now), "the dead claim nothing")
 	x.done(3, 0, cells(0, 1))
-	require.Contains(t, x.b.Surrender(x.job, id(1), crew(1), x.now), uint64(0), "another has done it")
+	require.Contains(t, x.b.Surrender(x.job, id(1), participants(1), x.now), uint64(0), "another has done it")
 }
 
 func TestCellThatLostThreeWorkersIsFailedAndTheRestFinishes(t *testing.T) {
@@ -196,8 +196,8 @@ func TestCellIsTriedByOthersBeforeOneThatDiedOverIt(t *testing.T) {
 func TestAssignNeedsALiveWorkerAndARunningJob(t *testing.T) {
 	x := newTable(t)
 	require.Empty(t, x.assign(1, 2, 3), "not live itself")
-	require.Empty(t, x.b.Assign(JobID{}, id(1), crew(1), x.now, 9))
-	require.Len(t, x.b.Assign(x.job, id(1), crew(1), x.now, 3), 3)
+	require.Empty(t, x.b.Assign(JobID{}, id(1), participants(1), x.now, 9))
+	require.Len(t, x.b.Assign(x.job, id(1), participants(1), x.now, 3), 3)
 	x.done(2, 0, cells(0, 20))
 	require.Empty(t, x.assign(1, 1))
 }

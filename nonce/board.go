@@ -243,7 +243,7 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	j.defined, j.problem, j.done, j.claimed, j.hits = false, nil, RangeSet{}, 0, 0
 	j.end, j.shareProblem, j.reported, j.agreed = End{}, nil, RangeSet{}, agreement{}
 	for _, r := range j.workers {
-		r.done, r.verified, r.nonces, r.standing = RangeSet{}, nil, 0, standing{}
+		r.done, r.verified, r.nonces, r.shareTally = RangeSet{}, nil, 0, shareTally{}
 	}
 	release(b.defines, owner)
 	j.definition, j.items = nil, nil
@@ -456,7 +456,7 @@ func (j *job) recount(r *record) {
 	j.reported = j.reported.Union(done)
 	r.done, r.nonces, r.changed = done, nonces, time.Time{}
 	if j.shares() {
-		r.standing = j.assess(r)
+		r.shareTally = j.assess(r)
 	}
 }
 

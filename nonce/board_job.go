@@ -63,7 +63,7 @@ type record struct {
 	moved      time.Time // when its done grew, or it leased more cells; see job.takesPart
 	started    time.Time // when it last took up a cell
 	nonces     uint64    // in done
-	standing
+	shareTally
 
 	hasStatus   bool
 	status      Status

@@ -47,14 +47,14 @@ func (x *table) done(owner byte, segment int, cells RangeSet) {
 }
 
 func (x *table) progress(workers ...byte) Progress {
-	p, ok := x.b.Progress(x.job, crew(workers...), x.now)
+	p, ok := x.b.Progress(x.job, participants(workers...), x.now)
 	require.True(x.t, ok)
 	return p
 }
 
 func (x *table) assign(self byte, workers ...byte) []uint64 {
 	var cells []uint64
-	for _, c := range x.b.Assign(x.job, id(self), crew(workers...), x.now, 1000) {
+	for _, c := range x.b.Assign(x.job, id(self), participants(workers...), x.now, 1000) {
 		cells = append(cells, c.Index)
 	}
 	return cells
@@ -455,7 +455,7 @@ func TestBoardIsAFunctionOfState(t *testing.T) {
 				apply(other, s, s.value)
 			}
 		}
-		workers := crew(1, 2, 3)
+		workers := participants(1, 2, 3)
 		want, _ := plain.Progress(job, workers, t0)
 		got, _ := other.Progress(job, workers, t0)
 		require.Equal(t, want, got)
@@ -493,12 +493,12 @@ func FuzzApply(f *testing.F) {
 		}
 		apply(1, key, v)
 		define()
-		p, ok := b.Progress(job, crew(1, 2), t0)
+		p, ok := b.Progress(job, participants(1, 2), t0)
 		require.True(t, ok)
 		require.LessOrEqual(t, p.Done, p.Total)
 		require.LessOrEqual(t, p.Leased, p.Total)
-		b.Assign(job, id(2), crew(1, 2), t0, 99)
-		b.Surrender(job, id(1), crew(1, 2), t0)
+		b.Assign(job, id(2), participants(1, 2), t0, 99)
+		b.Surrender(job, id(1), participants(1, 2), t0)
 		apply(1, key, nil)
 		apply(9, Key{Job: job, Part: PartDefinition}.String(), nil)
 		require.Empty(t, slices.Collect(maps.Keys(b.works)))

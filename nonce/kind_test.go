@@ -49,7 +49,7 @@ var t0 = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func id(n byte) ID { return ID{0: n, 31: 1} }
 
-func crew(ids ...byte) []Worker {
+func participants(ids ...byte) []Worker {
 	var w []Worker
 	for _, n := range ids {
 		w = append(w, Worker{ID: id(n)})

@@ -46,7 +46,7 @@ func (b *Board) Overdue(
 // InLastCells reports whether workers hold all remaining cells of job id, and idle ones may repeat them.
 func (b *Board) InLastCells(id JobID, workers []Worker, now time.Time) bool {
 	j := b.jobs[id]
-	return j != nil && j.allowsRepeats() && len(j.look(ID{}, workers, now).lastHolders()) > 0
+	return j != nil && j.allowsRepeats() && len(j.look(ID{}, workers, now).awaitedWorkers()) > 0
 }
 
 func (v view) repeatOf(c uint64) Cell {
@@ -77,7 +77,7 @@ func (v view) couldFinish(w ID, cell uint64) bool {
 		return false
 	case v.program == nil:
 		return true
-	case slices.ContainsFunc(v.crew, func(m member) bool { return m.queued.Contains(cell) }):
+	case slices.ContainsFunc(v.participants, func(m member) bool { return m.queued.Contains(cell) }):
 		return false // its worker starts or releases it soon
 	case v.pausing(cell), v.program.failed.Contains(cell):
 		return false
@@ -85,11 +85,11 @@ func (v view) couldFinish(w ID, cell uint64) bool {
 	return !v.programCell(cell).Suspect
 }
 
-// repeatAt returns when self should repeat a leased cell: once all its holders are overdue, and the idle workers that
+// repeatAt returns when self should repeat a leased cell: once all its workers are overdue, and the idle workers that
 // come before self have had their turn. ok is false if self or enough others hold the cell.
 func (v view) repeatAt(self ID, cell uint64, cellTime time.Duration) (due time.Time, ok bool) {
 	me, turn, repeats := member{id: self, seed: v.j.seed(self)}, 1, 0
-	for _, m := range v.crew {
+	for _, m := range v.participants {
 		if m.lease.Empty() && m.before(me, cell) {
 			turn++
 		}
@@ -129,12 +129,12 @@ func (v view) contests(m member, self ID, cell uint64) bool {
 	return !v.j.isRepeating(m.id, cell) && !v.j.isRepeating(self, cell)
 }
 
-// lastHolders returns the workers that hold cells, if no other cells remain.
-func (v view) lastHolders() (ids []ID) {
+// awaitedWorkers returns the workers that hold cells, if no other cells remain.
+func (v view) awaitedWorkers() (ids []ID) {
 	if !v.j.done.Union(v.leased).Union(v.failed()).Covers(v.j.cells.run()) {
 		return nil
 	}
-	for _, m := range v.crew {
+	for _, m := range v.participants {
 		if !m.lease.Empty() {
 			ids = append(ids, m.id)
 		}

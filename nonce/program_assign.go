@@ -50,7 +50,7 @@ type runner struct {
 	risk    int      // 0 if it has finished a cell, 2 if it has only failed, and otherwise 1
 }
 
-// lookAtProgram is look for an exec job. The crew are the live workers whose status says that they take part.
+// lookAtProgram is look for an exec job. The participants are the live workers whose status says that they take part.
 func (j *job) lookAtProgram(self ID, workers []Worker, now time.Time) view {
 	v := view{j: j, program: &programView{now: now, silent: make(map[ID]RangeSet)}}
 	live, fresh := make(map[ID]bool, len(workers)), now.Sub(j.first) <= programGrace
@@ -77,10 +77,10 @@ func (j *job) lookAtProgram(self ID, workers []Worker, now time.Time) view {
 		if r.done.Empty() {
 			m.risk = 1 + int(min(r.failedRuns, 1))
 		}
-		v.crew = append(v.crew, m)
+		v.participants = append(v.participants, m)
 		v.leased = v.leased.Union(m.lease)
 	}
-	slices.SortFunc(v.crew, func(a, b member) int { return a.id.Compare(b.id) })
+	slices.SortFunc(v.participants, func(a, b member) int { return a.id.Compare(b.id) })
 	if j.over() == 0 {
 		v.countLosses(live)
 	}
@@ -105,7 +105,7 @@ func (v view) handicap(m *member, cell Cell) (n int) {
 	return n
 }
 
-// rivals counts the crew members that come before one worker for a cell.
+// rivals counts the participants that come before one worker for a cell.
 type rivals struct {
 	missing int // runs that the cell needs besides those under way
 	better  int // members with a lower handicap
@@ -116,8 +116,8 @@ type rivals struct {
 func (v view) rivals(me *member, cell Cell) rivals {
 	c, votes, leased := cell.Index, v.j.agreed.votes(cell.Index), v.leased.Contains(cell.Index)
 	r, mine, score := rivals{missing: v.j.program().Verify - votes}, v.handicap(me, cell), mix(me.seed, c)
-	for i := range v.crew {
-		m := &v.crew[i]
+	for i := range v.participants {
+		m := &v.participants[i]
 		switch theirs := v.handicap(m, cell); {
 		case m == me, m.passive, votes > 0 && v.j.finished(m.id, c):
 		case leased && m.lease.Contains(c):
@@ -138,13 +138,13 @@ func (v view) rivals(me *member, cell Cell) rivals {
 // therefore waits for a better worker, however busy that is. A worker that has stepped back may also borrow cells without a failed run,
 // to find out whether it has recovered, and prefers those.
 func (v view) assignRuns(self ID, most int) []Cell {
-	i := slices.IndexFunc(v.crew, func(m member) bool { return m.id == self })
+	i := slices.IndexFunc(v.participants, func(m member) bool { return m.id == self })
 	if i < 0 || v.j.isList() && v.j.list() == nil {
 		return nil
 	}
-	me, window := &v.crew[i], min(2*MaxLease*len(v.crew), maxProgramWindow)
+	me, window := &v.participants[i], min(2*MaxLease*len(v.participants), maxProgramWindow)
 	var own []Cell
-	borrowed := make([][]Cell, len(v.crew)) // by the number of rivals, so that borrowers choose different cells
+	borrowed := make([][]Cell, len(v.participants)) // by the number of rivals, so that borrowers choose different cells
 	for c := range v.openTo(self).Values() {
 		if window == 0 || len(own) >= most && !me.failing {
 			break
@@ -198,7 +198,7 @@ func (v view) surplusRuns(self ID) (cells []uint64) {
 	me := member{id: self, seed: v.j.seed(self), runner: runner{queued: lease.Program.Queued, failing: lease.Program.Failing}}
 	for c := range lease.Cells.Values() {
 		missing := v.j.program().Verify - v.j.agreed.votes(c)
-		for _, m := range v.crew {
+		for _, m := range v.participants {
 			if v.contests(m, self, c) && !v.j.finished(m.id, c) && m.keeps(me, c) {
 				missing--
 			}
@@ -225,7 +225,7 @@ func (m member) keeps(other member, cell uint64) bool {
 // have not stepped back.
 func (b *Board) Demand(id JobID, self ID, workers []Worker, now time.Time) (open uint64, others int) {
 	v := b.jobs[id].look(self, workers, now)
-	for _, m := range v.crew {
+	for _, m := range v.participants {
 		if m.id != self && !m.failing && !m.passive {
 			others++
 		}
@@ -246,7 +246,7 @@ func (v view) describeProgram(p *Progress) {
 		return
 	}
 	p.Exec.Retrying = v.retrying().Len()
-	for _, m := range v.crew {
+	for _, m := range v.participants {
 		if r := j.workers[m.id]; r != nil && r.hasStatus {
 			p.Exec.Ready++
 		}

@@ -103,7 +103,7 @@ func (v view) countLosses(live map[ID]bool) {
 	j, p := v.j, v.program
 	p.losses = slices.Clone(j.agreed.losses)
 	unpaused := make(counter, maxLosses)
-	if j.def.Room > 0 && slices.ContainsFunc(v.crew, func(m member) bool { return j.workers[m.id] != nil && j.workers[m.id].status.Journal }) {
+	if j.def.Room > 0 && slices.ContainsFunc(v.participants, func(m member) bool { return j.workers[m.id] != nil && j.workers[m.id].status.Journal }) {
 		unpaused = unpaused[:1]
 	}
 	for w, r := range j.workers {
@@ -124,7 +124,7 @@ func (v view) countLosses(live map[ID]bool) {
 	p.suspect = p.suspect.Union(unpaused[0])
 	var unresolved []Range
 	for c := range j.agreed.disputed {
-		if !slices.ContainsFunc(v.crew, func(m member) bool { return !j.finished(m.id, c) }) {
+		if !slices.ContainsFunc(v.participants, func(m member) bool { return !j.finished(m.id, c) }) {
 			unresolved = append(unresolved, Range{Start: c, End: c + 1})
 		}
 	}
@@ -144,11 +144,11 @@ func (v view) retrying() RangeSet {
 
 // backingOff reports whether a job in which no worker holds a cell waits because of failed runs.
 func (v view) backingOff() bool {
-	if v.program == nil || len(v.crew) == 0 {
+	if v.program == nil || len(v.participants) == 0 {
 		return false
 	}
 	untried := NewRangeSet(v.j.cells.run()).Subtract(v.j.done).Subtract(v.program.failed).Subtract(v.retrying())
-	return untried.Empty() || !slices.ContainsFunc(v.crew, func(m member) bool { return !m.failing })
+	return untried.Empty() || !slices.ContainsFunc(v.participants, func(m member) bool { return !m.failing })
 }
 
 // failedRuns returns the failed cells of an exec job; of a range, only the lowest MaxFailedCells.

@@ -158,8 +158,8 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	}
 	if p.State == Running {
 		p.Leased, p.Map = j.cells.Numbers(v.leased), v.rangeMap(p.Found)
-		p.WaitsFor = v.lastHolders()
-		for _, m := range v.crew {
+		p.WaitsFor = v.awaitedWorkers()
+		for _, m := range v.participants {
 			if !m.lease.Empty() {
 				p.Workers++
 			}

@@ -176,17 +176,17 @@ func (b *Board) ShareProblem(id JobID) Problem {
 	return nil
 }
 
-// standing sums up the shares of one worker in one job.
-type standing struct {
+// shareTally sums up the shares of one worker in one job.
+type shareTally struct {
 	tested      RangeSet // cells reported with a list of shares, however short
 	proved      RangeSet // those with enough valid shares
 	shares      uint64   // valid shares in tested
 	disregarded bool     // too few for an honest worker
 }
 
-// assess returns the standing of the worker with record r.
-func (j *job) assess(r *record) standing {
-	var st standing
+// assess returns the tally of the worker with record r.
+func (j *job) assess(r *record) shareTally {
+	var st shareTally
 	for _, n := range slices.Sorted(maps.Keys(r.segments)) {
 		s := r.segments[n]
 		// Segments must not overlap, or a worker could raise its average by repeating its best cells.

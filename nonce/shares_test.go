@@ -135,7 +135,7 @@ func TestCellsWithoutSharesNeedAConfirmationOrAWaiver(t *testing.T) {
 	x.done(2, 0, cells(0, 10))
 	require.Zero(t, x.progress().Done, "two workers without shares do not confirm each other")
 
-	want, _ := x.b.Waiver(x.job, id(9), crew(2))
+	want, _ := x.b.Waiver(x.job, id(9), participants(2))
 	require.Equal(t, []ID{id(2)}, want, "1 is not a live worker")
 	x.say(1, Key{Part: PartWaiver}, EncodeWaiver([]ID{id(1)}))
 	require.Zero(t, x.progress().Done, "only the submitter's waiver counts")
@@ -144,7 +144,7 @@ func TestCellsWithoutSharesNeedAConfirmationOrAWaiver(t *testing.T) {
 	require.Equal(t, ProofWaived, x.progress().Proof)
 
 	x.report(3, 0, Single(0), Single(0))
-	want, have := x.b.Waiver(x.job, id(9), crew(1, 2, 3))
+	want, have := x.b.Waiver(x.job, id(9), participants(1, 2, 3))
 	require.Empty(t, want, "3 can confirm")
 	require.Equal(t, []ID{id(2)}, have)
 	x.say(9, Key{Part: PartWaiver}, nil)

@@ -111,11 +111,11 @@ func (v view) waiting(workers []Worker) Waiting {
 	switch {
 	case len(workers) == 0:
 		return Waiting{Cause: NoWorkers}
-	case v.program != nil && len(v.crew) > 0 && len(v.crew) < j.program().Verify:
+	case v.program != nil && len(v.participants) > 0 && len(v.participants) < j.program().Verify:
 		return Waiting{Cause: TooFewWorkers}
 	case v.backingOff():
 		return Waiting{Cause: Backoff}
-	case !allReported && len(v.crew) > 0, allReported && len(v.repeats()) > 0:
+	case !allReported && len(v.participants) > 0, allReported && len(v.repeats()) > 0:
 		return Waiting{} // a worker is about to lease cells
 	case len(byCause) > 0:
 	case allReported:

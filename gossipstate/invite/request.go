@@ -44,7 +44,7 @@ func (t Token) request(joiner wire.ID) Request {
 	return Request{t.Key(), joiner, [ed25519.SignatureSize]byte(ed25519.Sign(t.key, signedText(t.Network, joiner)))}
 }
 
-// Valid reports whether the holder of the invite's key has signed r for network.
+// Valid reports whether the bearer of the invite's key has signed r for network.
 func (r Request) Valid(network string) bool {
 	return !r.Joiner.Weak() && ed25519.Verify(r.Key[:], signedText(network, r.Joiner), r.Signature[:])
 }

@@ -27,7 +27,7 @@ var (
 
 const tokenPrefix = "p2pinv1_"
 
-// Token is an invite as its holder has it. Printing one does not reveal its secret; only Encode does.
+// Token is an invite as its bearer has it. Printing one does not reveal its secret; only Encode does.
 type Token struct {
 	Network     string
 	Authorities []peer.ID

@@ -99,11 +99,11 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 		}
 	})
 	if err = errors.Join(stopped, err); err == nil {
-		result.Removed, err = r.takeOverAll(ctx, owner, true, o.KeepKeys)
+		result.Removed, err = r.adoptAll(ctx, owner, true, o.KeepKeys)
 	}
 	if err == nil && o.KeepKeys {
 		result.Removed = 0
-		result.Kept, err = r.takeOverAll(ctx, owner, o.DryRun, true)
+		result.Kept, err = r.adoptAll(ctx, owner, o.DryRun, true)
 	}
 	if err != nil {
 		return ForgetResult{}, err
@@ -148,9 +148,9 @@ func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error)
 	return max(d.Generation, f.Generation), nil
 }
 
-// takeOverAll adopts the shared keys that only owner holds on any of this node's topics, and returns how many of them have a value. If
+// adoptAll adopts the shared keys that only owner holds on any of this node's topics, and returns how many of them have a value. If
 // complete is set, keys that this node cannot adopt are an error.
-func (r *Replica) takeOverAll(ctx context.Context, owner gossipstate.ID, dryRun, complete bool) (values int, err error) {
+func (r *Replica) adoptAll(ctx context.Context, owner gossipstate.ID, dryRun, complete bool) (values int, err error) {
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err
 	}
@@ -159,7 +159,7 @@ func (r *Replica) takeOverAll(ctx context.Context, owner gossipstate.ID, dryRun,
 		if err != nil {
 			return 0, err
 		}
-		count, err := topic.takeOver(ctx, owner, keeper.Scope{Own: true, Unverified: true}, dryRun)
+		count, err := topic.adopt(ctx, owner, keeper.Scope{Own: true, Unverified: true}, dryRun)
 		if err != nil {
 			return 0, err
 		}

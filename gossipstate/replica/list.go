@@ -40,7 +40,7 @@ func (t *Reader) selectRecords(l *loop, tt *topicState, o *ListOptions, owner go
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
 			continue
 		}
-		if lifetime.IsHandover(rec.Entry.Key) || t.hides(rec.Entry.Key, o.Prefix) {
+		if lifetime.IsLegacyMark(rec.Entry.Key) || t.hides(rec.Entry.Key, o.Prefix) {
 			continue
 		}
 		if rec = tt.State.Visible(rec); o.Tombstones || rec.Live() {

@@ -226,7 +226,7 @@ func (t *loop) duePulls(now time.Time) {
 			continue
 		}
 		from := t.peerOf(p.From) // if it is empty, the attempt fails without a dial
-		if p.HandBack {
+		if p.Recovery {
 			t.dialTarget(p.From)
 		}
 		t.tasks.spawn(func(ctx context.Context) {

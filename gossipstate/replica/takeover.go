@@ -24,7 +24,7 @@ const (
 	keptSeenWithin = 2 * time.Second
 	keptSeenPerKey = 500 * time.Microsecond
 
-	// fetchWithin is how long a takeover tries to get the newest state of the member. Guess.
+	// fetchWithin is how long an adoption tries to get the newest state of the member. Guess.
 	fetchWithin = 15 * time.Second
 )
 
@@ -95,7 +95,7 @@ func (t *Topic) TakeOver(ctx context.Context, member peer.ID, o TakeoverOptions)
 	}); err != nil {
 		return res, err
 	}
-	c, err := t.takeOver(ctx, owner, keeper.Scope{Own: o.Own, Unverified: o.Unverified, Revoking: true}, o.DryRun)
+	c, err := t.adopt(ctx, owner, keeper.Scope{Own: o.Own, Unverified: o.Unverified, Revoking: true}, o.DryRun)
 	res.Written, res.Kept, res.Unverified, res.Owned = c.Written, c.Kept, c.Unverified, c.Owned
 	res.Adopted, res.Left, res.Forbidden = c.Copied, c.Left, c.Forbidden
 	return res, err
@@ -129,20 +129,20 @@ func (t *Topic) fetch(ctx context.Context, source peer.ID, want keeper.Notice) e
 	}
 }
 
-// takeOver runs a keeper.Takeover, with one command of the loop for each slice.
-func (t *Topic) takeOver(ctx context.Context, owner gossipstate.ID, scope keeper.Scope, dryRun bool) (keeper.Count, error) {
-	var takeover *keeper.Takeover
+// adopt runs a keeper.Adoption, with one command of the loop for each slice.
+func (t *Topic) adopt(ctx context.Context, owner gossipstate.ID, scope keeper.Scope, dryRun bool) (keeper.Count, error) {
+	var adoption *keeper.Adoption
 	var written gossipstate.Version
 	for done := false; !done; {
 		var err error
 		stopped := t.do(ctx, func(tb *loop, tt *topicState) {
 			now := time.Now()
 			k, v := tb.Life.Keeper(tt.Name, now)
-			if takeover == nil {
-				takeover = k.Takeover(v, owner, scope)
+			if adoption == nil {
+				adoption = k.Adoption(v, owner, scope)
 			}
 			var copies []gossipstate.Mutation
-			if copies, done = takeover.Next(v); dryRun || len(copies) == 0 {
+			if copies, done = adoption.Next(v); dryRun || len(copies) == 0 {
 				return
 			}
 			if err = tb.CheckRetiring(tt.Name, copies); err == nil {
@@ -156,9 +156,9 @@ func (t *Topic) takeOver(ctx context.Context, owner gossipstate.ID, scope keeper
 		}
 	}
 	if written > 0 && t.r.gate != nil {
-		ctx, cancel := context.WithTimeout(ctx, keptSeenWithin+time.Duration(takeover.Copied)*keptSeenPerKey)
+		ctx, cancel := context.WithTimeout(ctx, keptSeenWithin+time.Duration(adoption.Copied)*keptSeenPerKey)
 		defer cancel()
 		_, _, _ = t.WaitSeen(ctx, written, -1) // anti-entropy reaches the rest
 	}
-	return takeover.Count, nil
+	return adoption.Count, nil
 }

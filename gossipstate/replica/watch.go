@@ -138,7 +138,7 @@ func (t *Reader) catchUp(ctx context.Context, f *feed[*Event], prefix string, mi
 // snapshot returns the live entries under prefix as Put events, followed by Synced. Each event is built only when it is read.
 func (tt *topicState) snapshot(prefix string) iter.Seq[Event] {
 	live := slices.DeleteFunc(tt.State.List(prefix), func(rec gossipstate.Record) bool {
-		return !tt.State.Visible(rec).Live() || lifetime.IsHandover(rec.Entry.Key)
+		return !tt.State.Visible(rec).Live() || lifetime.IsLegacyMark(rec.Entry.Key)
 	})
 	found, seq, self := tt.capture(live), tt.seq, tt.Self
 	return func(yield func(Event) bool) {
@@ -183,7 +183,7 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 	}
 	now := time.Now()
 	for _, e := range events {
-		if lifetime.IsHandover(e.Key) {
+		if lifetime.IsLegacyMark(e.Key) {
 			continue
 		}
 		tt.seq++

@@ -77,12 +77,12 @@ func (p *process) runSync(l *link) {
 	})
 }
 
-// duePulls starts the pulls that are due. Only a hand-back dials its peer.
+// duePulls starts the pulls that are due. Only a recovery pull dials its peer.
 func (p *process) duePulls(now time.Time) {
 	for _, due := range p.PullsDue(now) {
 		p.node.Pulls++
 		var handshake time.Duration
-		if due.HandBack && p.linkTo(due.From) == nil {
+		if due.Recovery && p.linkTo(due.From) == nil {
 			handshake = p.s.dial(p.node, p.s.byID[due.From])
 		}
 		p.s.after(handshake, p, func() {

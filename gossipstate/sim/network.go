@@ -189,7 +189,7 @@ func (s *Sim) changeSides() {
 	s.parted = s.clock
 }
 
-// path reports whether beats can reach b from a over members that run: over standing links, in any number of hops.
+// path reports whether beats can reach b from a over members that run: over existing links, in any number of hops.
 func (s *Sim) path(a, b *node) bool {
 	reached := map[*node]bool{a: true}
 	for next := []*node{a}; len(next) > 0; next = next[1:] {

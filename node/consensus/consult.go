@@ -1,4 +1,4 @@
-// This file keeps the picture right when the leader's keys are not: when it cannot write them, and when they go back.
+// This file keeps the read cache right when the leader's keys are not: when it cannot write them, and when they go back.
 
 package consensus
 
@@ -49,7 +49,7 @@ func (s *service) standIn(ctx context.Context) {
 
 // missingFrom returns the mutations that publish the buckets which p shows as of before the given indexes, and the head if p lacks the
 // record last.
-func (m *machine) missingFrom(p *picture, id fsm.Group, changed [fsm.Buckets]uint64, last uint64) []gossipstate.Mutation {
+func (m *machine) missingFrom(p *readCache, id fsm.Group, changed [fsm.Buckets]uint64, last uint64) []gossipstate.Mutation {
 	if p.group != id {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (m *machine) missingFrom(p *picture, id fsm.Group, changed [fsm.Buckets]uin
 }
 
 // consult asks the leader for the holders and the head whenever a voter reports changes that it cannot publish, or the mirror has seen
-// a value go back. Like any request, that also checks the group against the mark.
+// a value go back. Like any request, that also checks the group against the watermark.
 func (s *service) consult(ctx context.Context) {
 	var answered group.View
 	for {
@@ -83,7 +83,7 @@ func (s *service) consult(ctx context.Context) {
 			} else if reply, err := s.request(ctx, fsm.Request{Op: fsm.Query}); err != nil {
 				wait.Sleep(ctx, s.group.ElectionTimeout())
 			} else {
-				s.queried.Store(&picture{group: reply.Group, buckets: bucketsOf(reply.Group, reply.Index, reply.Holders), last: reply.Last})
+				s.queried.Store(&readCache{group: reply.Group, buckets: bucketsOf(reply.Group, reply.Index, reply.Holders), last: reply.Last})
 				s.written.fire()
 				break
 			}
@@ -95,18 +95,18 @@ func (s *service) consult(ctx context.Context) {
 }
 
 // checkReply returns ErrRolledBack if the leader's reply is older than what this node had seen before it sent the request. Otherwise it
-// advances the mark.
-func (s *service) checkReply(before group.Mark, op fsm.Op, reply fsm.Reply) error {
+// advances the watermark.
+func (s *service) checkReply(before group.Watermark, op fsm.Op, reply fsm.Reply) error {
 	if reply.Index == 0 { // the request was refused without a look at the log
 		return nil
 	}
-	now := group.Mark{Group: reply.Group, Index: reply.Index, Last: reply.Last}
+	now := group.Watermark{Group: reply.Group, Index: reply.Index, Last: reply.Last}
 	shorter := (op == fsm.Query || op == fsm.Head) && reply.Last < before.Last
 	for _, o := range reply.Outcomes {
 		now.Last, shorter = max(now.Last, o.Seq), shorter || o.Status == fsm.OK && o.Seq <= before.Last
 	}
-	// A reply of another group is comparable only if that group is the successor, in which case the index of the mark carries over.
-	if now.Index < min(before.Index, s.group.Mark().Index) || shorter && now.Group == before.Group {
+	// A reply of another group is comparable only if that group is the successor, in which case the index of the watermark carries over.
+	if now.Index < min(before.Index, s.group.Watermark().Index) || shorter && now.Group == before.Group {
 		s.group.NoteRollback(now.Group)
 		return ErrRolledBack
 	}

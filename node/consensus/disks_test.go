@@ -240,7 +240,7 @@ func TestClientRefusesALogThatGoesBack(t *testing.T) {
 		_, err = client.App().Append(t.Context(), "e", nil, AppendOptions{})
 		require.NoError(t, err)
 
-		mark := client.App().group.Mark()
+		mark := client.App().group.Watermark()
 		mark.Index += 10 // as if the group had lost the grant of this token
 		client.App().group.Advance(mark)
 		_, err = client.App().Campaign(t.Context(), "job", nil, 0)

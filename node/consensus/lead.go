@@ -26,8 +26,8 @@ const (
 	retryInterval = 100 * time.Millisecond
 )
 
-// office is one term in which this node leads.
-type office struct {
+// leadership is one term in which this node leads.
+type leadership struct {
 	*group.Leader
 	service *service
 	m       *machine
@@ -36,7 +36,7 @@ type office struct {
 
 // Lead implements group.Service.
 func (s *service) Lead(ctx context.Context, l *group.Leader) {
-	o := &office{l, s, l.Machine.(*machine), s.group.Topic()}
+	o := &leadership{l, s, l.Machine.(*machine), s.group.Topic()}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, publish := range []func(context.Context) error{o.publishLocks, o.publishLog} {
@@ -50,7 +50,7 @@ func (s *service) Lead(ctx context.Context, l *group.Leader) {
 }
 
 // expire proposes the end of sessions whose timers have run out.
-func (o *office) expire(ctx context.Context, proposals *sync.WaitGroup) {
+func (o *leadership) expire(ctx context.Context, proposals *sync.WaitGroup) {
 	for {
 		changed := o.m.sessionsChanged.next()
 		due, next := o.due()
@@ -70,7 +70,7 @@ func (o *office) expire(ctx context.Context, proposals *sync.WaitGroup) {
 	}
 }
 
-func (o *office) due() ([]fsm.Request, time.Time) {
+func (o *leadership) due() ([]fsm.Request, time.Time) {
 	o.m.mu.Lock()
 	defer o.m.mu.Unlock()
 	if timers := o.m.timersOf(o.Term); timers != nil {
@@ -80,7 +80,7 @@ func (o *office) due() ([]fsm.Request, time.Time) {
 }
 
 // insist proposes r until it is applied or the term ends. Raft drops proposals while it tries to transfer the leadership.
-func (o *office) insist(ctx context.Context, r fsm.Request) {
+func (o *leadership) insist(ctx context.Context, r fsm.Request) {
 	for {
 		_, err := o.Propose(ctx, fsm.Entry(gossipstate.ID{}, time.Now(), r.Encode()))
 		if err == nil && r.Op == fsm.Expire {
@@ -93,7 +93,7 @@ func (o *office) insist(ctx context.Context, r fsm.Request) {
 }
 
 // publishLocks writes all buckets, since a predecessor may have left any of them out of date, and then those that change.
-func (o *office) publishLocks(ctx context.Context) error {
+func (o *leadership) publishLocks(ctx context.Context) error {
 	var from uint64
 	for {
 		changed := o.m.locksChanged.next()
@@ -131,7 +131,7 @@ func bucketsOf(id fsm.Group, index uint64, holders []fsm.Holder) (buckets [fsm.B
 }
 
 // publishLog deletes this node's segments of earlier terms and writes the head. Then it writes the records as they are committed.
-func (o *office) publishLog(ctx context.Context) error {
+func (o *leadership) publishLog(ctx context.Context) error {
 	published := o.m.last()
 	old, err := o.topic.List(ctx, replica.ListOptions{Prefix: fsm.LogKey + "/", Owner: o.service.group.Replica().Host().ID()})
 	if err != nil {
@@ -164,7 +164,7 @@ func (o *office) publishLog(ctx context.Context) error {
 }
 
 // publish writes the mutations, if any, and waits for the next change.
-func (o *office) publish(ctx context.Context, mutations []gossipstate.Mutation, changed <-chan struct{}) error {
+func (o *leadership) publish(ctx context.Context, mutations []gossipstate.Mutation, changed <-chan struct{}) error {
 	if len(mutations) > 0 {
 		if _, err := o.topic.Write(ctx, mutations...); err != nil {
 			return err

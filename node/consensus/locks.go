@@ -219,7 +219,7 @@ func (c *Client) Locks(ctx context.Context, o LocksOptions) ([]Holder, error) {
 	if err := c.checkObserved(o.Name); err != nil {
 		return nil, err
 	}
-	if holders, known := c.service.picture.Load().holders(o.Name); known && !o.Consistent {
+	if holders, known := c.service.readCache.Load().holders(o.Name); known && !o.Consistent {
 		return holders, nil
 	}
 	reply, err := c.service.request(ctx, fsm.Request{Op: fsm.Query, Name: o.Name})
@@ -241,7 +241,7 @@ func (c *Client) checkObserved(name string) error {
 }
 
 // holders returns the holder of one lock, or of all, and reports whether the buckets concerned have been published.
-func (p *picture) holders(name string) (holders []Holder, known bool) {
+func (p *readCache) holders(name string) (holders []Holder, known bool) {
 	buckets := p.buckets[:]
 	if name != "" {
 		buckets = buckets[fsm.BucketOf(name):][:1]
@@ -267,7 +267,7 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Holder, err
 		err := c.checkObserved(name)
 		for err == nil {
 			changed := c.service.locks.next()
-			if holders, known := c.service.picture.Load().holders(name); known {
+			if holders, known := c.service.readCache.Load().holders(name); known {
 				if shown == nil && name != "" && len(holders) == 0 && !yield(Holder{Name: name}, nil) {
 					return
 				}

@@ -18,8 +18,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
-// picture is the merged content of the voters' keys. It is immutable. Within one group, service.picture never goes back.
-type picture struct {
+// readCache is the merged content of the voters' keys. It is immutable. Within one group, service.readCache never goes back.
+type readCache struct {
 	group    fsm.Group                // zero while no group is known
 	buckets  [fsm.Buckets]*fsm.Bucket // nil until a voter has published it
 	last     uint64
@@ -27,7 +27,7 @@ type picture struct {
 }
 
 // after returns the published records that directly follow the number seq, if there are any.
-func (p *picture) after(seq uint64) fsm.Segment {
+func (p *readCache) after(seq uint64) fsm.Segment {
 	for _, s := range p.segments {
 		if s.After <= seq && seq < s.Last() {
 			return fsm.Segment{After: seq, Records: s.Records[seq-s.After:]}
@@ -38,7 +38,7 @@ func (p *picture) after(seq uint64) fsm.Segment {
 
 var publishedPrefixes = []string{fsm.LocksPrefix, fsm.SharedPrefix, fsm.LogKey}
 
-// mirror keeps s.picture up to date until ctx ends. A watch event only says that the voters' keys must be read again.
+// mirror keeps s.readCache up to date until ctx ends. A watch event only says that the voters' keys must be read again.
 func (s *service) mirror(ctx context.Context) {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
@@ -59,7 +59,7 @@ func (s *service) mirror(ctx context.Context) {
 		if err != nil {
 			return // the replica has stopped
 		}
-		s.updatePicture(view.Group, decoded, values)
+		s.updateReadCache(view.Group, decoded, values)
 		decoded = values
 		s.locks.fire()
 		s.records.fire()
@@ -72,10 +72,10 @@ func (s *service) mirror(ctx context.Context) {
 	}
 }
 
-// updatePicture replaces the pictures and advances the mark. A value below what is known may just be late, so the leader is asked.
-func (s *service) updatePicture(id fsm.Group, previous, values map[publishedKey]*published) {
+// updateReadCache replaces the read caches and advances the watermark. A value below what is known may just be late, so the leader is asked.
+func (s *service) updateReadCache(id fsm.Group, previous, values map[publishedKey]*published) {
 	old, gossiped := s.gossiped.Load(), merge(id, values)
-	behind := old.group != id && gossiped.last < s.group.Mark().Last
+	behind := old.group != id && gossiped.last < s.group.Watermark().Last
 	for key, v := range values {
 		switch {
 		case v == previous[key] || old.group != id:
@@ -86,9 +86,9 @@ func (s *service) updatePicture(id fsm.Group, previous, values map[publishedKey]
 		}
 	}
 	p := *gossiped
-	p.include(s.picture.Load())
+	p.include(s.readCache.Load())
 	p.include(s.queried.Load())
-	mark := group.Mark{Group: id, Last: p.last}
+	mark := group.Watermark{Group: id, Last: p.last}
 	for _, b := range p.buckets {
 		if b != nil {
 			mark.Index = max(mark.Index, b.Index)
@@ -96,14 +96,14 @@ func (s *service) updatePicture(id fsm.Group, previous, values map[publishedKey]
 	}
 	s.group.Advance(mark)
 	s.gossiped.Store(gossiped)
-	s.picture.Store(&p)
+	s.readCache.Store(&p)
 	if behind {
 		wait.Signal(s.verify)
 	}
 }
 
-// include takes the newer buckets and head of another picture of the same group. p must not be in use yet.
-func (p *picture) include(other *picture) {
+// include takes the newer buckets and head of another read cache of the same group. p must not be in use yet.
+func (p *readCache) include(other *readCache) {
 	if other.group != p.group {
 		return
 	}
@@ -174,8 +174,8 @@ func (s *service) decodePublished(key string, data []byte) *published {
 }
 
 // merge takes the newest version of each bucket, and the records of all voters. It ignores the values of other groups.
-func merge(group fsm.Group, values map[publishedKey]*published) *picture {
-	p := &picture{group: group}
+func merge(group fsm.Group, values map[publishedKey]*published) *readCache {
+	p := &readCache{group: group}
 	for _, v := range values {
 		switch {
 		case v.bucket != nil && v.bucket.Group == group:

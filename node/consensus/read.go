@@ -105,7 +105,7 @@ func (r *reader) step(ctx context.Context) error {
 		return err
 	}
 	changed := r.records.next()
-	p, voter := r.picture.Load(), r.localVoter()
+	p, voter := r.readCache.Load(), r.localVoter()
 	switch view, _ := r.group.View(); {
 	case view.RolledBack:
 		return ErrRolledBack

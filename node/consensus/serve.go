@@ -92,7 +92,7 @@ func (r *served) query(ctx context.Context) (fsm.Reply, error) {
 	return reply, nil
 }
 
-// renew extends the session. The ReadIndex round proves that no later leader had taken office when the request arrived, so any later
+// renew extends the session. The ReadIndex round proves that no later leader had been elected when the request arrived, so any later
 // leader starts the session's timer after the client sent it.
 func (r *served) renew(ctx context.Context) (fsm.Reply, error) {
 	if err := r.in.Leader.ReadIndex(ctx); err != nil {

@@ -15,26 +15,26 @@ import (
 type service struct {
 	group *group.Group
 
-	voter    atomic.Pointer[machine] // the live machine of this node's voter; it may be out of date if the voter has stopped
-	picture  atomic.Pointer[picture] // the newest of gossiped and queried
-	gossiped atomic.Pointer[picture] // what the voters' keys hold now
-	queried  atomic.Pointer[picture] // what consult has last got from the leader
-	written  signal                  // the mirror must read its sources again
-	verify   chan struct{}           // holds a token if consult must check the group
-	applied  signal                  // this node's voter has applied an entry
-	locks    signal                  // the picture has changed
-	records  signal                  // the picture has changed, or this node's voter has applied records
-	appends  appendQueue
-	stopped  chan struct{} // closed when run has returned
+	voter     atomic.Pointer[machine]   // the live machine of this node's voter; it may be out of date if the voter has stopped
+	readCache atomic.Pointer[readCache] // the newest of gossiped and queried
+	gossiped  atomic.Pointer[readCache] // what the voters' keys hold now
+	queried   atomic.Pointer[readCache] // what consult has last got from the leader
+	written   signal                    // the mirror must read its sources again
+	verify    chan struct{}             // holds a token if consult must check the group
+	applied   signal                    // this node's voter has applied an entry
+	locks     signal                    // the read cache has changed
+	records   signal                    // the read cache has changed, or this node's voter has applied records
+	appends   appendQueue
+	stopped   chan struct{} // closed when run has returned
 
 	appended, batches, fetches, expired, malformed atomic.Uint64
 }
 
 func newService() *service {
 	s := &service{stopped: make(chan struct{}), verify: make(chan struct{}, 1)}
-	s.gossiped.Store(&picture{})
-	s.queried.Store(&picture{})
-	s.picture.Store(&picture{})
+	s.gossiped.Store(&readCache{})
+	s.queried.Store(&readCache{})
+	s.readCache.Store(&readCache{})
 	return s
 }
 
@@ -64,7 +64,7 @@ func (s *service) NewMachine(live bool) group.StateMachine {
 
 // call sends a request to the leader. A status other than OK is left to the caller.
 func (s *service) call(ctx context.Context, r fsm.Request) (fsm.Reply, error) {
-	before := s.group.Mark()
+	before := s.group.Watermark()
 	reply, err := s.decode(s.group.Call(ctx, r.Encode()))
 	if err == nil {
 		err = s.checkReply(before, r.Op, reply)
@@ -99,7 +99,7 @@ type Usage struct {
 // Usage returns the present figures without any I/O.
 func (c *Client) Usage() Usage {
 	s := c.service
-	p := s.picture.Load()
+	p := s.readCache.Load()
 	u := Usage{
 		Last: Cursor{p.group, p.last}, Appended: s.appended.Load(), Batches: s.batches.Load(), Fetches: s.fetches.Load(), Expired: s.expired.Load(),
 		Malformed: s.malformed.Load(),

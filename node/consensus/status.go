@@ -69,7 +69,7 @@ func (c *Client) Status() Status {
 
 // Counters count events of the group on this node, since its start.
 type Counters struct {
-	Leaders   uint64 // leaders that this voter has seen take office
+	Leaders   uint64 // changes of the leader that this voter has seen
 	Failovers uint64 // times that it gave up a leader because of the failure detector
 	Applied   uint64 // log entries that it applied, including those that it replayed at its start
 	Writes    uint64 // synced writes of its log

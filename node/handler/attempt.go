@@ -38,7 +38,7 @@ func (h *handler) runWithBackoff(ctx context.Context, t trigger, undo func()) er
 }
 
 // attempt runs the program for the value m of s, and records the run in j. It reports whether the trigger is finished with.
-func (h *handler) attempt(ctx context.Context, j *journal, s subject, m mark, t trigger) bool {
+func (h *handler) attempt(ctx context.Context, j *journal, s subject, m runRecord, t trigger) bool {
 	if ctx.Err() != nil {
 		return false
 	}

@@ -13,12 +13,12 @@ import (
 // change is the latest value of a key.
 type change struct {
 	subject
-	mark
+	runRecord
 	payload []byte // shared with the state
 }
 
 // covers reports whether the run that m describes makes one for next needless. Writing a value again repeats only a run that failed.
-func (m mark) covers(next mark) bool {
+func (m runRecord) covers(next runRecord) bool {
 	return m.Value == next.Value && m.Unfinished == 0 && !(m.Failed && next.Clock > m.Clock)
 }
 
@@ -55,8 +55,8 @@ func (b *backlog) add(c *change, inSnapshot, older bool) {
 }
 
 func (b *backlog) push(c *change) {
-	running := b.current != nil && b.current.subject == c.subject // its mark is about to change
-	if !running && b.journal.get(c.subject).covers(c.mark) {
+	running := b.current != nil && b.current.subject == c.subject // its record is about to change
+	if !running && b.journal.get(c.subject).covers(c.runRecord) {
 		return
 	}
 	b.waiting[c.subject] = b.order.PushBack(c)
@@ -116,12 +116,12 @@ func (b *backlog) queued(c *change) bool {
 }
 
 // known returns the keys that the program has run for or will run for.
-func (b *backlog) known() map[subject]mark {
+func (b *backlog) known() map[subject]runRecord {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := b.journal.all()
 	for s, e := range b.waiting {
-		all[s] = e.Value.(*change).mark
+		all[s] = e.Value.(*change).runRecord
 	}
 	return all
 }

@@ -57,7 +57,7 @@ func (h *handler) followEvents(ctx context.Context, name string, started func())
 			}
 		}
 		if cursor.advance(d, ran); ran {
-			j.put(subject{Owner: author}, mark{})
+			j.put(subject{Owner: author}, runRecord{})
 		}
 		if !history.created.IsZero() && b.Pending(d.Cursor()) == 0 {
 			arrived = time.Time{}
@@ -71,7 +71,7 @@ func (h *handler) followEvents(ctx context.Context, name string, started func())
 func (h *handler) runEvent(ctx context.Context, j *journal, e *live.Event) bool {
 	t := trigger{name: e.Name, id: e.ID.String(), from: e.ID.Author, payload: e.Payload}
 	for ctx.Err() == nil {
-		if h.attempt(ctx, j, subject{Owner: t.from}, mark{Value: t.id}, t) {
+		if h.attempt(ctx, j, subject{Owner: t.from}, runRecord{Value: t.id}, t) {
 			return true
 		}
 	}

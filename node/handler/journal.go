@@ -22,7 +22,7 @@ import (
 
 const (
 	journalDir = "handler-journals"
-	// journalSlack is how many lines a journal may have beyond twice its marks before it is rewritten (guess).
+	// journalSlack is how many lines a journal may have beyond twice its records before it is rewritten (guess).
 	journalSlack = 1024
 )
 
@@ -32,8 +32,8 @@ type subject struct {
 	Owner peer.ID `json:"owner,omitzero"`
 }
 
-// mark describes the latest run for a subject.
-type mark struct {
+// runRecord describes the latest run for a subject.
+type runRecord struct {
 	Value      string            `json:"value,omitzero"` // the hash of the key's value, or the event's ID; "" for a deleted key
 	Clock      gossipstate.Clock `json:"clock,omitzero"`
 	Writer     peer.ID           `json:"writer,omitzero"`
@@ -45,11 +45,11 @@ type mark struct {
 // is the header.
 type journalLine struct {
 	subject
-	mark
+	runRecord
 	Created time.Time `json:"created,omitzero"`
 }
 
-// journal is a map of marks in an append-only file. A failure to write only risks repeated runs, so it is logged and the handler goes
+// journal is a map of records in an append-only file. A failure to write only risks repeated runs, so it is logged and the handler goes
 // on. The methods are safe for concurrent use.
 type journal struct {
 	path string
@@ -57,14 +57,14 @@ type journal struct {
 
 	mu      sync.Mutex // also orders the writes; only this handler waits for it
 	created time.Time  // see newcomer; zero once the handler is no longer new
-	marks   map[subject]mark
+	records map[subject]runRecord
 	file    *os.File // nil if the file must be rewritten first
 	lines   int
 }
 
 // loadJournal reads the handler's journal, and reports whether it has one. Changes are stored only after a call of rewrite.
 func (h *handler) loadJournal() (j *journal, found bool) {
-	j = &journal{path: h.storedIn(journalDir), log: h.log, marks: map[subject]mark{}}
+	j = &journal{path: h.storedIn(journalDir), log: h.log, records: map[subject]runRecord{}}
 	data, err := os.ReadFile(j.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return j, false
@@ -78,7 +78,7 @@ func (h *handler) loadJournal() (j *journal, found bool) {
 		case line.subject == subject{}:
 			j.created = line.Created
 		default:
-			j.remember(line.subject, line.mark)
+			j.remember(line.subject, line.runRecord)
 		}
 	}
 	if err != nil {
@@ -87,30 +87,30 @@ func (h *handler) loadJournal() (j *journal, found bool) {
 	return j, true
 }
 
-func (j *journal) remember(s subject, m mark) {
-	if j.marks[s] = m; m.Value == "" && m.Unfinished == 0 {
-		delete(j.marks, s)
+func (j *journal) remember(s subject, m runRecord) {
+	if j.records[s] = m; m.Value == "" && m.Unfinished == 0 {
+		delete(j.records, s)
 	}
 }
 
-func (j *journal) get(s subject) mark {
+func (j *journal) get(s subject) runRecord {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.marks[s]
+	return j.records[s]
 }
 
-func (j *journal) all() map[subject]mark {
+func (j *journal) all() map[subject]runRecord {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return maps.Clone(j.marks)
+	return maps.Clone(j.records)
 }
 
-// put replaces the mark of s. The change survives a crash of the process at once, and one of the machine after sync.
-func (j *journal) put(s subject, m mark) {
+// put replaces the record of s. The change survives a crash of the process at once, and one of the machine after sync.
+func (j *journal) put(s subject, m runRecord) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.remember(s, m)
-	j.append(journalLine{subject: s, mark: m})
+	j.append(journalLine{subject: s, runRecord: m})
 }
 
 // settle records that the handler is no longer new.
@@ -131,7 +131,7 @@ func (j *journal) append(line journalLine) {
 // sync makes all changes durable.
 func (j *journal) sync() {
 	j.mu.Lock()
-	intact := j.file != nil && j.lines <= 2*len(j.marks)+journalSlack
+	intact := j.file != nil && j.lines <= 2*len(j.records)+journalSlack
 	if intact {
 		j.check(j.file.Sync())
 	}
@@ -141,15 +141,15 @@ func (j *journal) sync() {
 	}
 }
 
-// rewrite replaces the file with the present marks.
+// rewrite replaces the file with the present records.
 func (j *journal) rewrite() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	err := encoder.Encode(journalLine{Created: j.created})
-	for s, m := range j.marks {
-		err = cmp.Or(err, encoder.Encode(journalLine{subject: s, mark: m}))
+	for s, m := range j.records {
+		err = cmp.Or(err, encoder.Encode(journalLine{subject: s, runRecord: m}))
 	}
 	if j.close(); err == nil {
 		err = atomicfile.Write(j.path, text.Bytes())
@@ -157,7 +157,7 @@ func (j *journal) rewrite() {
 	if err == nil {
 		j.file, err = os.OpenFile(j.path, os.O_WRONLY|os.O_APPEND, 0)
 	}
-	j.lines = len(j.marks)
+	j.lines = len(j.records)
 	j.check(err)
 }
 

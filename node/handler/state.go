@@ -112,7 +112,7 @@ func (f *stateFollower) subjectOf(v replica.Value) subject {
 // observe handles the present value of one key.
 func (f *stateFollower) observe(e replica.Event) {
 	v, inSnapshot := e.New, f.snapshot != nil
-	c := &change{subject: f.subjectOf(v), mark: mark{Clock: cmp.Or(v.Clock, e.Old.Clock), Writer: v.Owner}}
+	c := &change{subject: f.subjectOf(v), runRecord: runRecord{Clock: cmp.Or(v.Clock, e.Old.Clock), Writer: v.Owner}}
 	if !v.Deleted {
 		sum := sha256.Sum256(v.Value)
 		c.Value, c.payload = hex.EncodeToString(sum[:16]), v.Value
@@ -125,13 +125,13 @@ func (f *stateFollower) observe(e replica.Event) {
 	allowed := f.h.allows(v.Owner) && (!inSnapshot || v.Author == "" || f.h.allows(v.Author))
 	switch {
 	case f.baseline, last.Unfinished == 0 && last.Value != c.Value && last.Clock <= c.Clock && f.predates(e):
-		f.journal.put(c.subject, c.mark)
+		f.journal.put(c.subject, c.runRecord)
 		f.backlog.add(c, false, false) // it replaces a waiting change, and runs nothing
-	case allowed || inSnapshot && last.covers(c.mark):
+	case allowed || inSnapshot && last.covers(c.runRecord):
 		f.backlog.add(c, inSnapshot, v.Clock < last.Clock)
 	default:
 		if f.h.deny(cmp.Or(v.Author, v.Owner)); v.Deleted { // once the tombstone is gone, the deletion would pass as the last writer's
-			f.journal.put(c.subject, mark{})
+			f.journal.put(c.subject, runRecord{})
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (f *stateFollower) endSnapshot(ctx context.Context) error {
 		return nil
 	}
 	missing := f.backlog.known()
-	if maps.DeleteFunc(missing, func(s subject, _ mark) bool { return f.snapshot[s] }); len(missing) == 0 {
+	if maps.DeleteFunc(missing, func(s subject, _ runRecord) bool { return f.snapshot[s] }); len(missing) == 0 {
 		return nil
 	}
 	entries, err := f.topic.List(ctx, replica.ListOptions{Prefix: f.prefix, Tombstones: true})
@@ -176,7 +176,7 @@ func (f *stateFollower) drain(ctx context.Context) {
 		if c.Value == "" {
 			t.change = "del"
 		}
-		if f.journal.get(c.subject).covers(c.mark) || f.h.attempt(ctx, f.journal, c.subject, c.mark, t) {
+		if f.journal.get(c.subject).covers(c.runRecord) || f.h.attempt(ctx, f.journal, c.subject, c.runRecord, t) {
 			f.backlog.finish(c)
 		}
 	}

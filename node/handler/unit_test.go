@@ -52,10 +52,10 @@ func TestFullQueueDropsTheOldest(t *testing.T) {
 }
 
 func TestBacklogKeepsTheLatestChangeOfEachKey(t *testing.T) {
-	j := &journal{marks: map[subject]mark{{Key: "a"}: {Value: "0"}, {Key: "failed"}: {Value: "0", Failed: true}, {Key: "held"}: {Value: "0"}}}
+	j := &journal{records: map[subject]runRecord{{Key: "a"}: {Value: "0"}, {Key: "failed"}: {Value: "0", Failed: true}, {Key: "held"}: {Value: "0"}}}
 	b := newBacklog(j)
 	add := func(key, value string, outdated bool) {
-		b.add(&change{subject: subject{Key: key}, mark: mark{Value: value, Clock: 1}}, outdated, outdated)
+		b.add(&change{subject: subject{Key: key}, runRecord: runRecord{Value: value, Clock: 1}}, outdated, outdated)
 	}
 	add("held", "", true)
 	add("a", "1", false)
@@ -80,16 +80,16 @@ func TestJournalIsCompactedAndSurvivesACutLine(t *testing.T) {
 	require.False(t, found)
 	j.rewrite()
 	for i := range 2 * journalSlack {
-		j.put(subject{Key: "a"}, mark{Value: fmt.Sprint(i)})
+		j.put(subject{Key: "a"}, runRecord{Value: fmt.Sprint(i)})
 	}
 	j.sync()
 	require.Equal(t, 1, j.lines)
-	j.put(subject{Key: "b"}, mark{Unfinished: 2})
+	j.put(subject{Key: "b"}, runRecord{Unfinished: 2})
 	_, err := j.file.WriteString(`{"key":"a","val`)
 	require.NoError(t, err)
 	j.close()
 	loaded, _ := h.loadJournal()
-	require.Equal(t, j.marks, loaded.marks)
+	require.Equal(t, j.records, loaded.records)
 }
 
 func TestSlowClockHidesNothingOnceItsMembersStateHasArrived(t *testing.T) {

@@ -287,7 +287,7 @@ func (l *loop) plan(now time.Time) {
 		return
 	}
 	workers := l.cfg.Workers()
-	l.crew = len(workers)
+	l.participants = len(workers)
 	l.board.SetContact(l.cfg.Contact())
 	l.expireClient(now)
 	running := l.settle(workers, now)

@@ -204,7 +204,7 @@ func TestMeterForgetsAPause(t *testing.T) {
 
 func TestPaceIsTakenOverSeveralCellsHoweverLongTheyTake(t *testing.T) {
 	for _, cell := range []int{1, 60} { // seconds
-		var p pace
+		var p rateMeter
 		start := time.Unix(1000, 0)
 		require.Zero(t, p.rate(0, start))
 		now, done := start, uint64(0)

@@ -11,29 +11,29 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// pacedKind is sleepKind with the given time for each nonce.
-type pacedKind struct {
+// sleepingKind is sleepKind with the given time for each nonce.
+type sleepingKind struct {
 	sleepKind
 	hits
-	pace time.Duration
+	perNonce time.Duration
 }
 
-func (k pacedKind) Open(*nonce.Job) (nonce.Problem, error) { return k, nil }
+func (k sleepingKind) Open(*nonce.Job) (nonce.Problem, error) { return k, nil }
 
-func (k pacedKind) Scan(r nonce.Range) (nonce.Result, bool) {
-	time.Sleep(time.Duration(r.Len()) * k.pace)
+func (k sleepingKind) Scan(r nonce.Range) (nonce.Result, bool) {
+	time.Sleep(time.Duration(r.Len()) * k.perNonce)
 	return nonce.Result{}, false
 }
 
 // searchTime returns the virtual time of a search that has about the given seconds of work for each fast worker.
 func searchTime(t *testing.T, fast, seconds int, withSlow bool) (took time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		n, pace := newNetwork(), 10*time.Millisecond
+		n, perNonce := newNetwork(), 10*time.Millisecond
 		peers := n.startAll(t, byte(fast), func(c *Config) {
-			c.Kinds["sleep"] = pacedKind{pace: pace + time.Duration(c.Self[0])*37*time.Microsecond} // not in lockstep
+			c.Kinds["sleep"] = sleepingKind{perNonce: perNonce + time.Duration(c.Self[0])*37*time.Microsecond} // not in lockstep
 		})
 		if withSlow {
-			n.start(t, 99, func(c *Config) { c.Kinds["sleep"] = pacedKind{pace: 100 * pace} })
+			n.start(t, 99, func(c *Config) { c.Kinds["sleep"] = sleepingKind{perNonce: 100 * perNonce} })
 		}
 		job, began := sleepJob(nonce.All), time.Now()
 		job.Range.End, job.Cell = uint64(100*fast*seconds), 0

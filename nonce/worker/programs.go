@@ -152,7 +152,7 @@ type offer struct {
 
 // queueTime returns the work that this node queues for each thread. Every node processes every commit, so it grows with the workers.
 func (l *loop) queueTime() time.Duration {
-	return max(leaseAhead, time.Duration(l.crew)*aheadPerWorker)
+	return max(leaseAhead, time.Duration(l.participants)*aheadPerWorker)
 }
 
 // planRuns leases cells of exec jobs for the free threads and for the queue.
@@ -258,7 +258,7 @@ func (l *loop) leasesCommitted(now time.Time) {
 	for _, r := range l.runs.queued {
 		if r.startAt.IsZero() && l.sending[nonce.Key{Job: r.job, Part: nonce.PartLease}.String()] >= r.revision {
 			if r.startAt = now; r.cell.Borrowed {
-				r.startAt = now.Add(min(borrowDelay+time.Duration(l.crew)*borrowDelayPerWorker, time.Second))
+				r.startAt = now.Add(min(borrowDelay+time.Duration(l.participants)*borrowDelayPerWorker, time.Second))
 			}
 		}
 	}
@@ -301,7 +301,7 @@ func (l *loop) mayStart(r *execution, now time.Time) bool {
 	if !l.isProgram(r.job) || l.hasFaultyCode(r.job) {
 		return false
 	}
-	return l.crew <= 1 || !slices.Contains(l.board.Surrender(r.job, l.cfg.Self, l.cfg.Workers(), now), r.cell.Index)
+	return l.participants <= 1 || !slices.Contains(l.board.Surrender(r.job, l.cfg.Self, l.cfg.Workers(), now), r.cell.Index)
 }
 
 // holds reports whether this node's lease still has the cell of r.

@@ -52,16 +52,16 @@ type own struct {
 
 // outbox holds the writes that are not yet safe.
 type outbox struct {
-	pending  map[string]pending
-	sending  map[string]uint64 // revisions of what put is writing; nil: nothing
-	revision uint64
-	urgent   bool // something of pending should not wait
-	crew     int  // workers, for the pace of what may wait
-	last     time.Time
-	failures int
-	retryAt  time.Time
-	released []chan struct{}            // closed when nothing is pending
-	awaited  map[string][]chan struct{} // closed when their key is no longer pending
+	pending      map[string]pending
+	sending      map[string]uint64 // revisions of what put is writing; nil: nothing
+	revision     uint64
+	urgent       bool // something of pending should not wait
+	participants int  // the more workers take part, the longer a report may wait
+	last         time.Time
+	failures     int
+	retryAt      time.Time
+	released     []chan struct{}            // closed when nothing is pending
+	awaited      map[string][]chan struct{} // closed when their key is no longer pending
 
 	parked   map[string]pending // see park
 	unparkAt time.Time
@@ -166,7 +166,7 @@ func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 	case l.urgent:
 		return l.last.Add(flushPause), true
 	}
-	return l.last.Add(nonce.Cadence(l.crew)), true
+	return l.last.Add(nonce.Cadence(l.participants)), true
 }
 
 // next returns the keys of the next commit, normally all pending ones. After every second failure it returns only the results, if there

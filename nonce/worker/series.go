@@ -94,8 +94,8 @@ func (l *loop) staggerResult(id nonce.JobID, o *own, now time.Time) {
 	if l.resultAt = now; !def.Attached || o.meter.tried.Load() > trivialWork {
 		return
 	}
-	if l.crew > 1 {
-		l.resultAt = now.Add(rand.N(time.Duration(l.crew) * staggerPerWorker))
+	if l.participants > 1 {
+		l.resultAt = now.Add(rand.N(time.Duration(l.participants) * staggerPerWorker))
 	}
 	if has(l.cfg.Workers(), submitter) {
 		l.resultAt = l.resultAt.Add(quietStart)
@@ -114,7 +114,7 @@ func (o *outbox) quietEnd() time.Time {
 			end = o.resultAt
 		}
 	}
-	return o.since.Add(min(end.Sub(o.since), 2*nonce.Cadence(o.crew)))
+	return o.since.Add(min(end.Sub(o.since), 2*nonce.Cadence(o.participants)))
 }
 
 // maintainSeries samples the rates, and forgets the series that have ended and the workers that have gone.
@@ -168,8 +168,8 @@ func (l *loop) describeSeries(submitter nonce.ID, now time.Time) Series {
 		}
 		for _, c := range l.board.Contributions(id) {
 			excluded[c.Worker], busy[c.Worker] = excluded[c.Worker] || c.Excluded != "", busy[c.Worker] || c.Leased > 0
-			if pace := run.workers[c.Worker]; pace != nil {
-				measured[c.Worker] += pace.latest(now)
+			if meter := run.workers[c.Worker]; meter != nil {
+				measured[c.Worker] += meter.latest(now)
 			}
 		}
 	}

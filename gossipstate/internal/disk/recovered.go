@@ -37,7 +37,7 @@ func (d *Disk) writeRecovered(own store.Write, now time.Time) error {
 		return err
 	}
 	batch := d.batch(now, own.Topic)
-	withOwn := func(others []store.Write) error { return d.commitMarked(own, others...) }
+	withOwn := func(others []store.Write) error { return d.commitGuarded(own, others...) }
 	err := d.node.Await(func() error { return batch.commit(d.store, withOwn) })
 	d.noteResult(batch, err)
 	return err

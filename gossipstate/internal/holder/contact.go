@@ -118,9 +118,9 @@ func (h *Holder) fetchFrom(holders []gossipstate.ID, now time.Time) {
 	h.driver.Dial(distant[0]) // a later tick tries another
 }
 
-// Witnessed records a complete sync that this node has started with a member. In an inbound one it may have left some
-// copies to other sessions. A follower is no witness: it repeats what it has been told, possibly by this node.
-func (s *Sync) Witnessed() {
+// NoteCaughtUp records a complete sync that this node has started with a member. In an inbound one it may have left some
+// copies to other sessions. A follower does not count: it repeats what it has been told, possibly by this node.
+func (s *Sync) NoteCaughtUp() {
 	h := s.h
 	if h.cfg.Follower {
 		h.setRefused(false)

@@ -137,11 +137,11 @@ func (h *Holder) TickLifetime(now time.Time) {
 	}
 	h.runLifetime(now)
 	if retains, known := h.Life.Retains(); known {
-		h.Disk.MarkRetained(retains)
+		h.Disk.GuardRetained(retains)
 	}
 	for _, name := range h.names[1:] {
 		if inherits, known := h.Life.Inherits(name); known {
-			h.Disk.MarkInherited(name, inherits)
+			h.Disk.GuardInherited(name, inherits)
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (h *Holder) runLifetime(now time.Time) {
 			tt := h.topics[c.Topic]
 			if owner := c.Dropped.Owner; c.Dropped.Version != 0 {
 				tt.items.Delete(owner)
-				h.pulls.Drop(tt.Key(owner)) // a pending hand-back would keep the owner's other branch out of syncs
+				h.pulls.Drop(tt.Key(owner)) // a pending recovery pull would keep the owner's other branch out of syncs
 				h.Disk.Rewrite(c.Topic, owner)
 			}
 			h.notify(tt, c.Events, lifetimeCauses[c.Cause])

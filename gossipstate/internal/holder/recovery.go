@@ -247,7 +247,7 @@ func (h *Holder) logRecovered(tt *Topic, got gossipstate.Recovered) {
 		"topic", tt.Name, "restored", len(got.Restored), "deleted", len(got.Deleted), "first_keys", keys[:min(len(keys), loggedKeys)])
 }
 
-// maintainRecovery retries fetches, merges and hand-backs that failed, and lets rumors go that have waited long enough.
+// maintainRecovery retries fetches, merges and recovery pulls that failed, and lets rumors go that have waited long enough.
 func (h *Holder) maintainRecovery(now time.Time) {
 	for _, name := range h.names {
 		tt := h.topics[name]

@@ -17,8 +17,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// handBack schedules a pull from the owner of d, which was refused because it lacks writes that this replica holds.
-func (h *Holder) handBack(tt *Topic, d *gossipstate.Digest, now time.Time) {
+// scheduleRecovery schedules a pull from the owner of d, which was refused because it lacks writes that this replica holds.
+func (h *Holder) scheduleRecovery(tt *Topic, d *gossipstate.Digest, now time.Time) {
 	h.count(countDropped, "diverged")
 	if h.requestPull(tt, d.Owner, d.Owner, now) && h.pulls.Diverged(tt.Key(d.Owner), d, now) {
 		h.driver.Log(Debug, "a member has lost writes that this node holds; handing them back", "peer", h.env.Name(d.Owner), "topic", tt.Name)
@@ -50,7 +50,7 @@ func wantsWithoutRefused(refused []wire.Item, wants []wire.Want, offered []wire.
 // then names the owner in a key on members, and the owner dials it instead.
 
 const (
-	// KeyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not hand back.
+	// KeyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not return.
 	KeyHolds = "recovery/holds"
 	// maxHolds is how many owners that key names, and how many holders an owner keeps track of. Guess.
 	maxHolds = 16

@@ -89,7 +89,7 @@ func (h *Holder) Refusal(tt *Topic, u *wire.Update, a Arrival, now time.Time) st
 	return h.Life.Refusal(tt.Name, u, a.forLifetime(), now)
 }
 
-// apply applies an admitted update, and starts a pull or a hand-back if it does not fit the held copy.
+// apply applies an admitted update, and starts a pull or a recovery pull if it does not fit the held copy.
 func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	u := v.Update()
 	owner := u.Digest.Owner
@@ -104,7 +104,7 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 		outcome, err = h.collectLost(tt, v, a, now)
 		return outcome, false, err
 	case diverged:
-		h.handBack(tt, &u.Digest, now)
+		h.scheduleRecovery(tt, &u.Digest, now)
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrMixedParts):
 		h.count(countDropped, "mixed_parts") // no peer can be blamed; fetch it again from a single one

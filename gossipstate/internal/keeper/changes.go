@@ -62,13 +62,13 @@ func (p *pass) affectedBy(v *View, key string) bool {
 			examined = true
 		}
 	}
-	s := v.standingOf(key)
+	s := v.stateOf(key)
 	if s == nil || !examined {
 		return false
 	}
 	p.awaitExpiry(v, s.latest)
 	p.awaitExpiry(v, s.rival)
-	if slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return p.gone.has(r.Owner) }) && !s.secure(p.gone) {
+	if slices.ContainsFunc(s.entries, func(r gossipstate.Record) bool { return p.gone.has(r.Owner) }) && !s.secure(p.gone) {
 		return true
 	}
 	var plan Plan

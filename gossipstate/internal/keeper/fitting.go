@@ -13,7 +13,7 @@ func Fitting(v *View, self gossipstate.ID, orphans []gossipstate.Record) (count 
 	b := budgetOf(v, self)
 	b.values, b.valueBytes = b.entries, b.bytes
 	for _, r := range orphans {
-		if m, ok := v.copyFor(self, v.standingAround(r)); ok && b.take(&m, true) {
+		if m, ok := v.copyFor(self, v.stateAround(r)); ok && b.take(&m, true) {
 			count++
 		}
 	}

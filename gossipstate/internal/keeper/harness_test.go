@@ -134,7 +134,7 @@ func (n *node) step() int {
 
 // takeOver commits a whole takeover from other.
 func (n *node) takeOver(v *View, other *node, scope Scope) Count {
-	t := n.Takeover(v, other.self, scope)
+	t := n.Adoption(v, other.self, scope)
 	for {
 		copies, done := t.Next(v)
 		if n.commit(copies...); done {

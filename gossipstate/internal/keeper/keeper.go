@@ -135,7 +135,7 @@ func (k *Keeper) Remainder(state *gossipstate.State, owner gossipstate.ID) (r Re
 	return *k.last.remainders[owner], true
 }
 
-// AtRisk lists, sorted, the unadopted keys of all gone owners that the latest pass found and that still have no other holder.
+// AtRisk lists, sorted, the unadopted keys of all gone owners that the latest pass found and that still have no other owner.
 func (k *Keeper) AtRisk(v *View) (keys []string) {
 	gone := k.absentees(v)
 	for owner := range gone {
@@ -144,7 +144,7 @@ func (k *Keeper) AtRisk(v *View) (keys []string) {
 	}
 	if len(keys) > 0 && k.last.in.contests != v.State.Contests() {
 		keys = slices.DeleteFunc(keys, func(key string) bool {
-			s := v.standingOf(key)
+			s := v.stateOf(key)
 			return s == nil || s.absent || !s.orphaned(gone)
 		})
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// standing is how the entries under one shared key relate to its latest write.
-type standing struct {
+// keyState is how the entries under one shared key relate to its latest write.
+type keyState struct {
 	latest  gossipstate.Record
 	absent  bool                 // the latest write reads as no value
-	holders []gossipstate.Record // the entries of that write
+	entries []gossipstate.Record // the entries of that write
 	rival   gossipstate.Record   // the best entry that reads otherwise; zero: none
 }
 
@@ -26,32 +26,32 @@ func beats(a, b gossipstate.Record) bool {
 	return b.Entry == nil || cmp.Or(cmp.Compare(a.Entry.Clock, b.Entry.Clock), a.Owner.Compare(b.Owner)) > 0
 }
 
-// standingOf examines key. It returns nil if the merged view has no write under it.
-func (v *View) standingOf(key string) *standing {
+// stateOf examines key. It returns nil if the merged view has no write under it.
+func (v *View) stateOf(key string) *keyState {
 	if latest := v.State.Latest(key); latest.Entry != nil && writeOf(latest).Ending() != origin.Freed {
-		return v.standingAround(latest)
+		return v.stateAround(latest)
 	}
 	return nil
 }
 
-// standingAround examines the key of a record that is taken as its latest write.
-func (v *View) standingAround(record gossipstate.Record) *standing {
-	s, key := &standing{latest: record}, record.Entry.Key
+// stateAround examines the key of a record that is taken as its latest write.
+func (v *View) stateAround(record gossipstate.Record) *keyState {
+	s, key := &keyState{latest: record}, record.Entry.Key
 	s.absent = v.absent(s.latest)
 	latest := writeOf(s.latest)
 	for _, r := range v.State.Writers(key) {
 		switch absent := v.absent(r); {
 		case absent && s.absent:
 			if writeOf(r).SameOrigin(latest) {
-				s.holders = append(s.holders, r)
+				s.entries = append(s.entries, r)
 			}
 		case !absent && !s.absent && writeOf(r).SameValue(latest):
-			s.holders = append(s.holders, r)
+			s.entries = append(s.entries, r)
 		case beats(r, s.rival):
 			s.rival = r
 		}
 	}
-	slices.SortFunc(s.holders, func(a, b gossipstate.Record) int { return a.Owner.Compare(b.Owner) })
+	slices.SortFunc(s.entries, func(a, b gossipstate.Record) int { return a.Owner.Compare(b.Owner) })
 	return s
 }
 
@@ -81,35 +81,35 @@ func (v *View) authorBarred(r gossipstate.Record) bool {
 	return author != r.Owner && (!v.Access.Member(author) || !v.mayWrite(author, r.Entry.Key))
 }
 
-func (s *standing) heldBy(owner gossipstate.ID) bool {
-	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return r.Owner == owner })
+func (s *keyState) heldBy(owner gossipstate.ID) bool {
+	return slices.ContainsFunc(s.entries, func(r gossipstate.Record) bool { return r.Owner == owner })
 }
 
-// orphaned reports whether every holder is gone.
-func (s *standing) orphaned(gone absentees) bool {
-	return !slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !gone.has(r.Owner) })
+// orphaned reports whether every owner is gone.
+func (s *keyState) orphaned(gone absentees) bool {
+	return !slices.ContainsFunc(s.entries, func(r gossipstate.Record) bool { return !gone.has(r.Owner) })
 }
 
 // secure reports whether the latest write wins in whatever order the gone owners are forgotten.
-func (s *standing) secure(gone absentees) bool {
-	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !gone.has(r.Owner) && beats(r, s.rival) })
+func (s *keyState) secure(gone absentees) bool {
+	return slices.ContainsFunc(s.entries, func(r gossipstate.Record) bool { return !gone.has(r.Owner) && beats(r, s.rival) })
 }
 
 // matters reports whether readers would notice the loss of the latest write: it is a value, or it hides one.
-func (s *standing) matters() bool { return !s.absent || s.rival.Entry != nil }
+func (s *keyState) matters() bool { return !s.absent || s.rival.Entry != nil }
 
 // worthKeeping reports whether the latest write matters, or is a deletion younger than tombstoneTTL.
-func (v *View) worthKeeping(s *standing, tombstoneTTL time.Duration) bool {
+func (v *View) worthKeeping(s *keyState, tombstoneTTL time.Duration) bool {
 	return s.matters() || v.ended(s) >= uint64(max(0, v.Wall.Add(-tombstoneTTL).UnixMilli()))
 }
 
-// verified reports whether some holder's entry is an original, or a copy that this node has checked.
-func (v *View) verified(s *standing) bool {
-	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !v.Unverified.Has(r) })
+// verified reports whether some owner's entry is an original, or a copy that this node has checked.
+func (v *View) verified(s *keyState) bool {
+	return slices.ContainsFunc(s.entries, func(r gossipstate.Record) bool { return !v.Unverified.Has(r) })
 }
 
 // ended is when the key became absent by its latest write, in unix ms, and not after now.
-func (v *View) ended(s *standing) uint64 {
+func (v *View) ended(s *keyState) uint64 {
 	switch e := s.latest.Entry; {
 	case e.Tombstone:
 		return min(e.Written, v.wall())
@@ -121,7 +121,7 @@ func (v *View) ended(s *standing) uint64 {
 
 // copyFor returns the mutation with which self holds the latest write and beats the rival. The clock stays the same unless that is
 // not enough. ok is false if the entry has no room for the origin, or the clock cannot be raised.
-func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation, ok bool) {
+func (v *View) copyFor(self gossipstate.ID, s *keyState) (m gossipstate.Mutation, ok bool) {
 	e := s.latest.Entry
 	m = gossipstate.Mutation{Key: e.Key, Ext: writeOf(s.latest).Ext(origin.Source{})}
 	if v.Source != nil {
@@ -139,7 +139,7 @@ func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation
 		m.Value, m.ContentType, m.Written, m.Expires = e.Value, e.ContentType, e.Written, e.Expires
 	}
 	m.Clock = e.Clock
-	for _, r := range s.holders {
+	for _, r := range s.entries {
 		m.Clock = max(m.Clock, r.Entry.Clock)
 	}
 	if rival := s.rival.Entry; rival != nil && rival.Clock >= m.Clock {

@@ -99,7 +99,7 @@ func (p *pass) advance(v *View, plan *Plan) (done bool) {
 				p.inherited = r.Entry.Key
 			}
 		}
-		s := v.standingOf(r.Entry.Key)
+		s := v.stateOf(r.Entry.Key)
 		if s == nil {
 			return // not shared, or hidden by a rule
 		}
@@ -116,7 +116,7 @@ func (p *pass) advance(v *View, plan *Plan) (done bool) {
 }
 
 // maintain decides about an entry of this node that is a copy, or that competes with others.
-func (p *pass) maintain(v *View, mine gossipstate.Record, s *standing, plan *Plan) {
+func (p *pass) maintain(v *View, mine gossipstate.Record, s *keyState, plan *Plan) {
 	switch key := mine.Entry.Key; {
 	case !v.mayWrite(mine.Owner, key):
 	case mine.Live() && v.revoked(mine):
@@ -132,16 +132,16 @@ func (p *pass) maintain(v *View, mine gossipstate.Record, s *standing, plan *Pla
 }
 
 // rescue decides about a latest write that the gone owner holds.
-func (p *pass) rescue(v *View, owner gossipstate.ID, s *standing, plan *Plan) {
+func (p *pass) rescue(v *View, owner gossipstate.ID, s *keyState, plan *Plan) {
 	cfg, remainder := &p.k.cfg, p.remainders[owner]
 	remainder.Needed = remainder.Needed || s.matters() && !s.secure(p.gone)
 	if !s.orphaned(p.gone) || !v.worthKeeping(s, cfg.TombstoneTTL) {
 		return
 	}
-	last := s.holders[0].Owner // the holder that went last
-	for _, h := range s.holders {
+	last := s.entries[0].Owner // the owner that went last
+	for _, h := range s.entries {
 		if p.order(h.Owner, owner) < 0 {
-			return // the key was handled with that holder
+			return // the key was handled with that owner
 		}
 		if p.gone[h.Owner].from.After(p.gone[last].from) {
 			last = h.Owner
@@ -155,7 +155,7 @@ func (p *pass) rescue(v *View, owner gossipstate.ID, s *standing, plan *Plan) {
 }
 
 // adopt returns the copy of an orphaned write, if it is this node's turn and it may write the key and has the capacity.
-func (p *pass) adopt(v *View, last gossipstate.ID, s *standing) (m gossipstate.Mutation, ok bool) {
+func (p *pass) adopt(v *View, last gossipstate.ID, s *keyState) (m gossipstate.Mutation, ok bool) {
 	k, key := p.k, s.latest.Entry.Key
 	if !k.cfg.Keep || v.Full || !v.mayWrite(k.self, key) || !v.verified(s) {
 		return m, false

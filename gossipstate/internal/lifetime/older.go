@@ -14,23 +14,23 @@ import (
 
 // This file holds what a node does beside releases before 0.5, which neither give reports nor take objections.
 
-// handoverPrefix begins the owned keys under which release 0.4 names the copies that it has dropped.
-const handoverPrefix = gossipstate.LayerPrefix + "handover/"
+// legacyMarkPrefix begins the owned keys under which release 0.4 names the copies that it has dropped.
+const legacyMarkPrefix = gossipstate.LayerPrefix + "handover/"
 
-// IsHandover reports whether key holds a handover of release 0.4. Readers are not shown such keys.
-func IsHandover(key string) bool { return strings.HasPrefix(key, handoverPrefix) }
+// IsLegacyMark reports whether key holds a mark of release 0.4. Readers are not shown such keys.
+func IsLegacyMark(key string) bool { return strings.HasPrefix(key, legacyMarkPrefix) }
 
-// handoverMarks converts handovers. Each is a byte of flags, a notice, and the lineage of the dropped copy.
-func handoverMarks(handovers [][]byte) (marks []mark) {
-	for _, handover := range handovers {
-		value := handover[min(1, len(handover)):]
+// legacyMarks converts legacy marks. Each is a byte of flags, a notice, and the lineage of the dropped copy.
+func legacyMarks(values [][]byte) (marks []mark) {
+	for _, legacy := range values {
+		value := legacy[min(1, len(legacy)):]
 		notices := keeper.ParseNotices(value)
 		if len(notices) == 0 || len(value) > wire.MaxDigest || len(marks) > maxMarks {
 			continue
 		}
 		n, lineage := notices[0], wire.Lineage(value[len(keeper.EncodeNotices(notices[:1])):])
 		d := wire.Digest{Owner: n.Owner, Generation: n.Generation, Version: n.Version, Lineage: lineage}
-		d.Floor = d.Version // a handover does not say which keys the copy had
+		d.Floor = d.Version // a legacy mark does not say which keys the copy had
 		marks = append(marks, marksOf(&d, uint64(n.At), 0)...)
 	}
 	return marks
@@ -43,14 +43,14 @@ func valuesOf(records iter.Seq[gossipstate.Record]) (values [][]byte) {
 	return values
 }
 
-// syncedWithOlder takes a complete sync as the report of a witness, and the handovers as its marks.
+// syncedWithOlder takes a complete sync as the report of a witness, and the legacy marks as its marks.
 func (t *topic) syncedWithOlder() {
 	if t.reviews.latest = t.now; !t.needsReview() || t.now.Sub(t.reviews.urgentSince) < 2*adoptStep {
 		return // the peer may have pinned a successor, and be about to adopt it
 	}
 	t.followProgress(nil)
 	t.closeGaps(func(wire.ID, wire.Version) bool { return true })
-	t.endReviewedPins(t.viewOf(&Report{marks: handoverMarks(valuesOf(t.state.Scan(handoverPrefix, "")))}))
+	t.endReviewedPins(t.viewOf(&Report{marks: legacyMarks(valuesOf(t.state.Scan(legacyMarkPrefix, "")))}))
 }
 
 // overrule signs what this node shows again, above the obsolete writes of owners that take no objections.

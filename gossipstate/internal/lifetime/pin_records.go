@@ -38,12 +38,12 @@ type storedPins struct {
 
 	OldDisk []byte `json:"old_disk,omitzero"` // only release 0.5 uses it
 
-	// Only release 0.4 writes these. The handovers that it had yet to publish become marks.
-	Handovers   []storedHandover `json:"handovers,omitzero"`
-	InTouchFrom wire.Version     `json:"in_touch_from,omitzero"`
+	// Only release 0.4 writes these. The legacy marks that it had yet to publish become marks.
+	LegacyMarks []storedLegacyMark `json:"handovers,omitzero"`
+	InTouchFrom wire.Version       `json:"in_touch_from,omitzero"`
 }
 
-type storedHandover struct {
+type storedLegacyMark struct {
 	Value     []byte `json:"value"`
 	Inherited bool   `json:"inherited"`
 }
@@ -200,8 +200,8 @@ func (t *topic) loadPins(read func(record string) ([]byte, error)) error {
 		}
 		t.hurryReview()
 	}
-	for _, handover := range stored.Handovers {
-		for _, m := range handoverMarks([][]byte{handover.Value}) {
+	for _, legacy := range stored.LegacyMarks {
+		for _, m := range legacyMarks([][]byte{legacy.Value}) {
 			t.receipts.add(m)
 		}
 	}

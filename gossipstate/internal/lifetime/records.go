@@ -210,13 +210,13 @@ func (t *topic) encodeReceipts() []byte {
 	return appendRows(appendRows(b, extra), r.lastWrites)
 }
 
-// decodeReceipts ignores a damaged record, because peers have the marks too. A store of release 0.4 has handovers instead.
+// decodeReceipts ignores a damaged record, because peers have the marks too. A store of release 0.4 has legacy marks instead.
 func (t *topic) decodeReceipts(b []byte) {
 	r := &t.receipts
 	var marks []mark
 	var extra []storedExtra
 	if len(b) == 0 {
-		marks = handoverMarks(valuesOf(t.state.ScanOwned(t.cfg.Self, handoverPrefix, "")))
+		marks = legacyMarks(valuesOf(t.state.ScanOwned(t.cfg.Self, legacyMarkPrefix, "")))
 	} else if cmp.Or(takeRows(&b, &marks, maxMarks), takeRows(&b, &r.undecided, maxExceptions), takeRows(&b, &extra, maxExceptions)) != nil {
 		return
 	}

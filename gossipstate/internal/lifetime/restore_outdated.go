@@ -53,7 +53,7 @@ func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstat
 		return nil
 	}
 	released := map[gossipstate.ID]gossipstate.Generation{}
-	marks := handoverMarks(valuesOf(t.State.Scan(handoverPrefix, "")))
+	marks := legacyMarks(valuesOf(t.State.Scan(legacyMarkPrefix, "")))
 	if joined := t.Life.topics[t.Topic]; joined != nil {
 		marks = append(marks, joined.receipts.all()...)
 	}

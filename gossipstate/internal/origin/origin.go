@@ -25,7 +25,7 @@ const (
 	originSource protowire.Number = 3
 )
 
-// Write is an entry together with the write that it stands for. For a copy, Author and Clock are the holder's claim: the author's
+// Write is an entry together with the write that it stands for. For a copy, Author and Clock are the owner's claim: the author's
 // signature does not cover them.
 type Write struct {
 	Author wire.ID
@@ -120,7 +120,7 @@ func (w Write) SameValue(other Write) bool {
 }
 
 // Compare orders writes as the merged view orders their originals, by clock, author and time; it is negative when w is the earlier.
-// Within one write a value comes after a tombstone, since one holder's withdrawal does not end the value for the others.
+// Within one write a value comes after a tombstone, since one owner's withdrawal does not end the value for the others.
 func (w Write) Compare(other Write) int {
 	return cmp.Or(
 		w.CompareOrigin(other),

@@ -35,7 +35,7 @@ type pull struct {
 	refused    wire.Item    // a digest that lacks writes which this node holds; zero if there is none
 }
 
-func (p *pull) handsBack() bool { return p.refused.Generation != 0 }
+func (p *pull) isRecovery() bool { return p.refused.Generation != 0 }
 
 // lags reports whether a newer digest than held has been seen. held is nil if there is no copy.
 func (p *pull) lags(held *wire.Digest) bool {
@@ -122,7 +122,7 @@ func (ps *Pulls) Diverged(key Key, d *wire.Digest, now time.Time) (restarted boo
 func (ps *Pulls) Refused(topic string, peer wire.ID) []wire.Item {
 	var items []wire.Item
 	for _, p := range ps.queue {
-		if p.key.Topic == topic && p.handsBack() && p.key.Owner != peer {
+		if p.key.Topic == topic && p.isRecovery() && p.key.Owner != peer {
 			items = append(items, p.refused)
 		}
 	}
@@ -133,7 +133,7 @@ func (ps *Pulls) Refused(topic string, peer wire.ID) []wire.Item {
 func (ps *Pulls) Unreturned(tries int) []wire.ID {
 	var owners []wire.ID
 	for _, p := range ps.queue {
-		if p.handsBack() && p.tries >= tries {
+		if p.isRecovery() && p.tries >= tries {
 			owners = append(owners, p.key.Owner)
 		}
 	}
@@ -161,7 +161,7 @@ func (ps *Pulls) Drop(key Key) {
 type PullAttempt struct {
 	Key
 	From     wire.ID // the peer to ask; it may not be connected
-	HandBack bool    // From is the owner, which has lost writes and may have to be dialled
+	Recovery bool    // From is the owner, which has lost writes and may have to be dialled
 	Snapshot bool    // ask for the whole copy instead of a delta
 
 	pull        *pull
@@ -180,7 +180,7 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 			continue
 		}
 		from := p.from
-		if p.handsBack() {
+		if p.isRecovery() {
 			from = p.key.Owner
 		} else if p.tries > 0 || v.Peers.Get(from) == nil {
 			holds := func(peer *Peer) bool { return v.Lacks == nil || !v.Lacks(Key{p.key.Topic, peer.Owner}) }
@@ -195,7 +195,7 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 		p.tries++
 		ps.running++
 		attempts = append(attempts, PullAttempt{
-			Key: p.key, From: from, HandBack: p.handsBack(), Snapshot: p.mismatches >= 2,
+			Key: p.key, From: from, Recovery: p.isRecovery(), Snapshot: p.mismatches >= 2,
 			pull: p, established: v.Established(from),
 		})
 	}
@@ -213,7 +213,7 @@ func (ps *Pulls) Done(a PullAttempt, r SessionResult, held *wire.Digest, now tim
 	if ps.byKey[p.key] != p {
 		return // the missing data arrived by another path
 	}
-	if isBusy := r.OK && r.Truncated && !r.progressed(); isBusy && a.established && !p.handsBack() {
+	if isBusy := r.OK && r.Truncated && !r.progressed(); isBusy && a.established && !p.isRecovery() {
 		p.from, p.tries, p.due = a.From, 0, now.Add(BusySyncEvery) // a sync fetches the copy as soon as another peer has it
 		return
 	}

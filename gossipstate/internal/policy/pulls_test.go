@@ -136,7 +136,7 @@ func TestLostWritesAreHandedBackToTheirOwner(t *testing.T) {
 	require.False(t, ps.Diverged(pulled, digestAt(2), f.Now), "the same process")
 	require.Empty(t, ps.Unreturned(1))
 	a := onlyDue(t, ps, f)
-	require.True(t, a.HandBack)
+	require.True(t, a.Recovery)
 	require.Equal(t, pulled.Owner, a.From)
 	require.Equal(t, []wire.ID{pulled.Owner}, ps.Unreturned(1))
 	require.Equal(t, []wire.Item{digestAt(2).Item()}, ps.Refused("main", ownerN(1)))

@@ -1,4 +1,4 @@
-// Package recovery collects the states of its own that an owner has lost and that peers hand back, until it has merged them. It
+// Package recovery collects the states of its own that an owner has lost and that peers return, until it has merged them. It
 // is pure, and shared by packages replica and sim.
 package recovery
 

@@ -54,7 +54,7 @@ func (m *fullSync) nextTopic() {
 
 func (m *fullSync) complete() {
 	if m.peerIsMember() {
-		m.sync.Witnessed()
+		m.sync.NoteCaughtUp()
 	}
 	m.finish()
 }

@@ -90,16 +90,16 @@ func (o *Options) checkName() error {
 
 // checkNameFree returns an error if a member or an invite holds name.
 func checkNameFree(list *gossipstate.Access, name string) error {
-	holder, held := list.NameHolder(name)
+	assignee, held := list.NameHolder(name)
 	switch {
 	case !held:
 		return nil
-	case list.Member(holder):
-		id := replica.PeerOf(holder).String()
+	case list.Member(assignee):
+		id := replica.PeerOf(assignee).String()
 		return feature.NewError("name-taken", nil, fmt.Sprintf("the name %q belongs to the member %s", name, id),
 			"choose another name; to replace that member, first run: p2pnode access retire "+id)
 	}
-	id := invite.ID(holder)
+	id := invite.ID(assignee)
 	return feature.NewError("name-taken", nil, fmt.Sprintf("the name %q is reserved by the invite %s", name, id),
 		"choose another name, or first run: p2pnode access invite revoke "+id)
 }

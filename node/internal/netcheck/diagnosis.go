@@ -77,7 +77,7 @@ func (c *Report) relayed() bool {
 
 // isolated reports whether all test dials failed and no peer that could dial back is connected.
 func (c *Report) isolated() bool {
-	return !slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" }) && len(c.Witnesses) == 0
+	return !slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" }) && len(c.DialbackPeers) == 0
 }
 
 func (c *Report) isolationCauses() []feature.Problem {
@@ -202,7 +202,7 @@ func (c *Report) verdict() (status, text string) {
 		return feature.CheckFail, text
 	}
 	text = "outbound connections work; no peer could test inbound connections"
-	for _, w := range c.Witnesses {
+	for _, w := range c.DialbackPeers {
 		if w.Why != "" {
 			return feature.CheckOK, text + ": " + w.Why // a retry may succeed soon
 		}
@@ -213,16 +213,16 @@ func (c *Report) verdict() (status, text string) {
 // peerVerdict summarizes the connectivity between this node and the target peer.
 func (c *Report) peerVerdict() (status, text string) {
 	out := slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" })
-	in := slices.ContainsFunc(c.Witnesses, func(w Witness) bool {
+	in := slices.ContainsFunc(c.DialbackPeers, func(w DialbackPeer) bool {
 		return slices.ContainsFunc(w.Dials, func(d dialback.Dial) bool { return d.Why == "" })
 	})
-	peerNATVaries := slices.ContainsFunc(c.Witnesses, func(w Witness) bool { return w.Mapping == nat.MappingVaries })
-	untried := slices.IndexFunc(c.Witnesses, func(w Witness) bool { return w.Why != "" })
+	peerNATVaries := slices.ContainsFunc(c.DialbackPeers, func(w DialbackPeer) bool { return w.Mapping == nat.MappingVaries })
+	untried := slices.IndexFunc(c.DialbackPeers, func(w DialbackPeer) bool { return w.Why != "" })
 	switch {
 	case out && in:
 		return feature.CheckOK, "each side can connect to the other"
 	case out && untried >= 0:
-		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.Witnesses[untried].Why
+		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.DialbackPeers[untried].Why
 	case out:
 		return feature.CheckOK, "this node can connect to the peer, but the peer cannot connect to this node"
 	case in:

@@ -33,14 +33,14 @@ type (
 		Relays                       []RelayCheck
 		HolePunch                    struct{ Tried, Worked int }
 		Dials                        []dialback.Dial
-		Witnesses                    []Witness
+		DialbackPeers                []DialbackPeer
 		Clock                        *float64
 		ClockLimit                   float64
 		Peer                         *PeerCheck
 		foreign                      string // why a peer that answered a test dial is not part of this network
 		relayOff, noHolePunching     bool
 	}
-	Witness struct {
+	DialbackPeer struct {
 		Peer peer.ID
 		dialback.Response
 	}
@@ -110,10 +110,10 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 	if connectErr != nil {
 		asked = nil
 	}
-	c.Witnesses = make([]Witness, len(asked))
+	c.DialbackPeers = make([]DialbackPeer, len(asked))
 	var wg sync.WaitGroup
 	for i, id := range asked {
-		wg.Go(func() { c.Witnesses[i] = Witness{id, k.Dialback.Ask(ctx, id)} })
+		wg.Go(func() { c.DialbackPeers[i] = DialbackPeer{id, k.Dialback.Ask(ctx, id)} })
 	}
 	wg.Go(func() { c.Dials = k.testDials(ctx, about) })
 	wg.Wait()
@@ -123,7 +123,7 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 	}
 	r := k.NAT.Reachability()
 	c.Reach, c.Router = r.Status, k.checkRouter(r)
-	c.Addresses = k.checkAddresses(r, c.Witnesses)
+	c.Addresses = k.checkAddresses(r, c.DialbackPeers)
 	if mapping := dialback.ObservedMapping(c.Dials); mapping != "" && c.Router.Before {
 		c.Router.UDPMapping = mapping
 	}
@@ -140,7 +140,7 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 			c.HolePunch.Worked++
 		}
 	}
-	c.Clock = medianClockOffset(c.Witnesses)
+	c.Clock = medianClockOffset(c.DialbackPeers)
 	if about != "" {
 		c.Peer = k.checkPeer(about)
 	}
@@ -197,10 +197,10 @@ func (k *Checker) checkRouter(r nat.Reachability) RouterCheck {
 
 // checkAddresses reports for each direct address of this node whether peers can reach it. Dial-back results take precedence
 // over earlier AutoNAT results.
-func (k *Checker) checkAddresses(r nat.Reachability, witnesses []Witness) []AddressCheck {
+func (k *Checker) checkAddresses(r nat.Reachability, peers []DialbackPeer) []AddressCheck {
 	checks := []AddressCheck{}
 	announced := k.Host.Addrs()
-	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried, reachedObserved(r, witnesses)))
+	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried, reachedObserved(r, peers)))
 	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
 	for _, addr := range all {
 		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && !k.Local {
@@ -215,17 +215,17 @@ func (k *Checker) checkAddresses(r nat.Reachability, witnesses []Witness) []Addr
 		} else if slices.ContainsFunc(r.Unreachable, addr.Equal) {
 			c.Verdict, c.Why = AddrUnreachable, "peers could not dial it back"
 		}
-		c.applyDialbacks(witnesses)
+		c.applyDialbacks(peers)
 		checks = append(checks, c)
 	}
 	return checks
 }
 
 // reachedObserved returns the observed addresses at which a dial-back has succeeded.
-func reachedObserved(r nat.Reachability, witnesses []Witness) (reached []multiaddr.Multiaddr) {
+func reachedObserved(r nat.Reachability, peers []DialbackPeer) (reached []multiaddr.Multiaddr) {
 	for _, seen := range r.Seen {
 		c := AddressCheck{Addr: seen.Addr.String()}
-		if c.applyDialbacks(witnesses); c.Verdict == AddrReachable {
+		if c.applyDialbacks(peers); c.Verdict == AddrReachable {
 			reached = append(reached, seen.Addr)
 		}
 	}
@@ -233,9 +233,9 @@ func reachedObserved(r nat.Reachability, witnesses []Witness) (reached []multiad
 }
 
 // applyDialbacks updates the verdict from the dial-back results. One successful dial outweighs any number of failures.
-func (c *AddressCheck) applyDialbacks(witnesses []Witness) {
+func (c *AddressCheck) applyDialbacks(peers []DialbackPeer) {
 	heard := false
-	for _, w := range witnesses {
+	for _, w := range peers {
 		for _, d := range w.Dials {
 			switch {
 			case d.Addr != c.Addr:
@@ -253,9 +253,9 @@ func (c *AddressCheck) applyDialbacks(witnesses []Witness) {
 // medianClockOffset returns the median of how far this node's clock is ahead of the dial-back peers' clocks, or nil if there
 // is no sample. With an even number of samples it picks the value closest to 0 between the middle two, because two peers
 // that disagree prove nothing about this node.
-func medianClockOffset(witnesses []Witness) *float64 {
+func medianClockOffset(peers []DialbackPeer) *float64 {
 	var offsets []float64
-	for _, w := range witnesses {
+	for _, w := range peers {
 		if w.Clock != nil {
 			offsets = append(offsets, *w.Clock)
 		}

@@ -58,11 +58,11 @@ func TestVerdicts(t *testing.T) {
 
 func TestOneWrongClockOfTwoIsNotBlamedOnThisNode(t *testing.T) {
 	for want, offsets := range map[float64][]float64{1: {1, 3600}, -1: {-3600, -1}, 0: {-3600, 3600}, -3600: {-3601, -3600, 0}} {
-		var witnesses []Witness
+		var peers []DialbackPeer
 		for _, offset := range offsets {
-			witnesses = append(witnesses, Witness{Response: dialback.Response{Clock: &offset}})
+			peers = append(peers, DialbackPeer{Response: dialback.Response{Clock: &offset}})
 		}
-		require.Equal(t, want, *medianClockOffset(witnesses), "%v", offsets)
+		require.Equal(t, want, *medianClockOffset(peers), "%v", offsets)
 	}
 }
 

@@ -237,7 +237,7 @@ func (sv *Service) step(ctx context.Context, req *request) (any, error) {
 	case (req.Step == stepRule || req.Step == stepGrant) && req.Rule != nil:
 		return sv.ruleImpact(ctx, req)
 	case req.Step == stepAdopt:
-		return sv.takeOver(ctx, req.Topic, req)
+		return sv.adopt(ctx, req.Topic, req)
 	case req.Step == stepRemoveVoter:
 		if g := countVoters(sv.Consensus.Status(), req.Member); g != nil && !g.Listed {
 			return nil, nil
@@ -257,8 +257,8 @@ func (sv *Service) step(ctx context.Context, req *request) (any, error) {
 	return nil, fmt.Errorf("step %.32q does not apply to this node", req.Step)
 }
 
-// takeOver counts the member's keys on one topic, and adopts them if req says so.
-func (sv *Service) takeOver(ctx context.Context, name string, req *request) (keyCount, error) {
+// adopt counts the member's keys on one topic, and adopts them if req says so.
+func (sv *Service) adopt(ctx context.Context, name string, req *request) (keyCount, error) {
 	topic, err := sv.Replica.Topic(name)
 	if err != nil {
 		return keyCount{}, err
@@ -318,7 +318,7 @@ func (sv *Service) surveyMember(ctx context.Context, req *request) (a surveyAnsw
 		if t, err := sv.Replica.Topic(topic); err == nil && t.Contact().Empty { // it may have only just joined
 			_, _ = t.AwaitContact(syncing, replica.ContactCurrent, replica.ContactCutOff)
 		}
-		if a.Topics[topic], err = sv.takeOver(ctx, topic, req); err != nil {
+		if a.Topics[topic], err = sv.adopt(ctx, topic, req); err != nil {
 			return a, err
 		}
 	}

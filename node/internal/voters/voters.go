@@ -121,7 +121,7 @@ func consensusMetrics(m *feature.Metrics, client *consensus.Client) {
 	m.Gauge("p2pnode_consensus_voters", "Voters and learners of the consensus group.", float64(len(s.Voters)), "", "")
 	m.Gauge("p2pnode_consensus_voters_missing", "Voters that are unreachable or do not vote.", missing, "", "")
 	m.Gauge("p2pnode_consensus_log_entries", "Applied entries that this voter's log retains.", float64(s.Entries), "", "")
-	m.Counter("p2pnode_consensus_leader_changes_total", "Leaders that this voter has seen take office.", c.Leaders, "", "")
+	m.Counter("p2pnode_consensus_leader_changes_total", "Changes of the leader that this voter has seen.", c.Leaders, "", "")
 	m.Counter("p2pnode_consensus_failovers_total", "Times that this voter gave up a leader because of the failure detector.", c.Failovers, "", "")
 	m.Counter("p2pnode_consensus_applied_total", "Log entries that this voter has applied, including those replayed at its start.", c.Applied, "", "")
 	m.Counter("p2pnode_consensus_log_writes_total", "Synced writes of this voter's log.", c.Writes, "", "")

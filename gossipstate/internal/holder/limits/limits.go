@@ -20,7 +20,7 @@ const Key = "node.limits"
 const MaxValue = 64
 
 // The features of a node of a trusted network. One that has Reviews does not name Settles, because release 0.4
-// would then expect it to act on handovers.
+// would then expect it to act on legacy marks.
 const (
 	Settles       = "settles" // release 0.4
 	Reviews       = "reviews" // see package lifetime

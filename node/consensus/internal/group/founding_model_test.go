@@ -111,10 +111,10 @@ func TestAPinFollowsRostersAndSuccessorsOfTrustedVotersOnly(t *testing.T) {
 		return r
 	}
 	configured := []peer.ID{a}
-	require.Zero(t, pin{}.learn(configured, map[peer.ID]record{stranger: says(other, ID{}, 1, stranger), a: says(g, ID{}, 0)}))
+	require.Zero(t, acceptedGroup{}.learn(configured, map[peer.ID]record{stranger: says(other, ID{}, 1, stranger), a: says(g, ID{}, 0)}))
 
 	records := map[peer.ID]record{a: says(g, ID{}, 5, a, b), b: says(g, ID{}, 9, c), stranger: says(g, ID{}, 99, stranger)}
-	p := pin{}.learn(configured, records)
+	p := acceptedGroup{}.learn(configured, records)
 	require.Equal(t, []peer.ID{c}, p.peers())
 	require.ErrorIs(t, p.fault(records), ErrVotersUnknown)
 
@@ -132,7 +132,7 @@ func TestAPinFollowsRostersAndSuccessorsOfTrustedVotersOnly(t *testing.T) {
 
 	dir := t.TempDir()
 	require.NoError(t, p.write(dir))
-	stored, err := readPin(dir)
+	stored, err := readAccepted(dir)
 	require.NoError(t, err)
 	require.Equal(t, p, stored)
 }

@@ -154,7 +154,7 @@ func TestAClientRefusesAGroupThatReplacedItsOwn(t *testing.T) {
 		client.Stop()
 		require.NoError(t, voter.App().Reset(t.Context()))
 		client.Start()
-		time.Sleep(time.Millisecond) // it has read its pin, but not yet synced
+		time.Sleep(time.Millisecond) // it has read its accepted group, but not yet synced
 		_, err := client.App().Call(t.Context(), []byte("b"))
 		require.ErrorIs(t, err, group.ErrReplaced)
 		require.Equal(t, group.StateReplaced, client.App().Status().State)

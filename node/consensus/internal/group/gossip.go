@@ -128,7 +128,7 @@ func (g *Group) publish(ctx context.Context) error {
 
 func (g *Group) publishOnce(ctx context.Context) error {
 	g.mu.Lock()
-	own, notice, decided := g.own, g.known.pin.history.notice(), g.known.seen != nil
+	own, notice, decided := g.own, g.known.accepted.history.notice(), g.known.seen != nil
 	g.mu.Unlock()
 	if !decided {
 		return nil

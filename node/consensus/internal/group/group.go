@@ -147,7 +147,7 @@ type Group struct {
 	members   map[peer.ID]member // from the failure detector
 	own       []byte             // the record to publish; nil if there is none
 	voter     *voter             // nil unless Raft is running
-	known     standing
+	known     supervisorState
 	view      View
 	changed   chan struct{} // closed and replaced when view changes
 	route     route

@@ -86,8 +86,8 @@ func submit[T any](ctx context.Context, l *Leader, queue chan<- T, request T, do
 	return ctx.Err()
 }
 
-// office is the part of a term that belongs to the voter's goroutine.
-type office struct {
+// leadership is the part of a term that belongs to the voter's goroutine.
+type leadership struct {
 	*Leader
 	cancel     context.CancelFunc
 	pending    []*proposal // in the order of the log
@@ -104,18 +104,18 @@ type readRound struct {
 	waiters []chan struct{}
 }
 
-// leads reports whether the office is still this voter's. Messages may have deposed it since the last updateOffice.
+// leads reports whether the leadership is still this voter's. Messages may have deposed it since the last updateLeadership.
 func (v *voter) leads() bool {
 	status := v.raft.BasicStatus()
-	return v.office != nil && status.RaftState == raft.StateLeader && status.GetTerm() == v.office.Term
+	return v.leadership != nil && status.RaftState == raft.StateLeader && status.GetTerm() == v.leadership.Term
 }
 
-// updateOffice ends the office of a past term, and begins one when the first entry of this voter's term is applied.
-func (v *voter) updateOffice(ctx context.Context) {
+// updateLeadership ends the leadership of a past term, and begins one when the first entry of this voter's term is applied.
+func (v *voter) updateLeadership(ctx context.Context) {
 	if v.leads() {
 		return
 	}
-	v.leaveOffice()
+	v.stepDown()
 	if status := v.raft.BasicStatus(); status.RaftState != raft.StateLeader || v.appliedTerm != status.GetTerm() {
 		return
 	}
@@ -124,7 +124,7 @@ func (v *voter) updateOffice(ctx context.Context) {
 		proposals: make(chan *proposal, maxBatch), reads: make(chan chan struct{}, maxBatch), done: make(chan struct{}),
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	v.office = &office{Leader: l, cancel: cancel, rounds: map[uint64]*readRound{}, candidates: map[peer.ID]time.Time{}}
+	v.leadership = &leadership{Leader: l, cancel: cancel, rounds: map[uint64]*readRound{}, candidates: map[peer.ID]time.Time{}}
 	previous, ended := v.lastLead, make(chan struct{})
 	v.lastLead = ended
 	v.workers.Go(func() {
@@ -136,19 +136,19 @@ func (v *voter) updateOffice(ctx context.Context) {
 	})
 }
 
-func (v *voter) leaveOffice() {
-	if v.office != nil {
-		close(v.office.done)
-		v.office.cancel()
-		v.office = nil
+func (v *voter) stepDown() {
+	if v.leadership != nil {
+		close(v.leadership.done)
+		v.leadership.cancel()
+		v.leadership = nil
 	}
 }
 
 // propose appends first and the proposals that wait behind it.
 func (v *voter) propose(first *proposal) {
 	batch, size := []*proposal{first}, len(first.data)
-	for len(v.office.proposals) > 0 && len(batch) < maxBatch && size < maxBatchBytes {
-		p := <-v.office.proposals
+	for len(v.leadership.proposals) > 0 && len(batch) < maxBatch && size < maxBatchBytes {
+		p := <-v.leadership.proposals
 		batch, size = append(batch, p), size+len(p.data)
 	}
 	m := &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(v.id.Store)}
@@ -156,7 +156,7 @@ func (v *voter) propose(first *proposal) {
 		m.Entries = append(m.Entries, &raftpb.Entry{Data: p.data})
 	}
 	if v.leads() && v.raft.Step(m) == nil {
-		v.office.pending = append(v.office.pending, batch...)
+		v.leadership.pending = append(v.leadership.pending, batch...)
 		return
 	}
 	for _, p := range batch {
@@ -165,8 +165,8 @@ func (v *voter) propose(first *proposal) {
 	}
 }
 
-// applied takes note of an entry of this term. Only this office has proposed such entries, and they commit in that order.
-func (o *office) applied(e *raftpb.Entry, result any) {
+// applied takes note of an entry of this term. Only this leader has proposed such entries, and they commit in that order.
+func (o *leadership) applied(e *raftpb.Entry, result any) {
 	switch {
 	case isConfChange(e):
 		o.changing = false
@@ -180,7 +180,7 @@ func (o *office) applied(e *raftpb.Entry, result any) {
 
 // read starts one round for first and the reads that wait behind it.
 func (v *voter) read(first chan struct{}) {
-	o, round := v.office, &readRound{waiters: []chan struct{}{first}}
+	o, round := v.leadership, &readRound{waiters: []chan struct{}{first}}
 	for range len(o.reads) {
 		round.waiters = append(round.waiters, <-o.reads)
 	}
@@ -192,7 +192,7 @@ func (v *voter) read(first chan struct{}) {
 }
 
 // confirm releases the reads whose index is confirmed and applied.
-func (o *office) confirm(states []raft.ReadState, applied uint64) {
+func (o *leadership) confirm(states []raft.ReadState, applied uint64) {
 	for _, s := range states {
 		if round := o.rounds[binary.BigEndian.Uint64(s.RequestCtx)]; round != nil {
 			round.index = s.Index
@@ -227,7 +227,7 @@ func (v *voter) transfer() bool {
 // StepDown hands the leadership to another voter, if this node leads and one is connected. It waits for that at most one election timeout.
 func (g *Group) StepDown(ctx context.Context) {
 	v := g.running()
-	if v == nil || v.status().office == nil {
+	if v == nil || v.status().leadership == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.cfg.ElectionTimeout)

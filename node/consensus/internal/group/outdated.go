@@ -24,7 +24,7 @@ type evidence struct {
 	group     ID
 	committed position // the newest entry that any voter has published as committed
 	former    record   // see supervisor.former
-	follows   bool     // see standing.follows
+	follows   bool     // see supervisorState.follows
 	inherited uint64   // the store that was on the disk when this process started; 0 if none was
 }
 
@@ -34,7 +34,7 @@ func (s *supervisor) gatherEvidence() {
 		e.committed = was.committed
 	}
 	records := []record{s.former}
-	for _, p := range s.pin.trusted(s.cfg.Voters) {
+	for _, p := range s.accepted.trusted(s.cfg.Voters) {
 		records = append(records, s.seen[p])
 	}
 	for _, r := range records {

@@ -94,7 +94,7 @@ func (v *voter) add(p peer.ID, waited time.Duration) (done bool, err error) {
 	if len(r.peers()) >= MaxVoters {
 		return false, refuse("a group has at most %d voters: remove one first", MaxVoters)
 	}
-	v.office.candidates[p] = time.Now()
+	v.leadership.candidates[p] = time.Now()
 	l := v.links[p]
 	if l == nil || l.store.Load() != 0 || l.err.Load() == nil {
 		return false, nil
@@ -112,13 +112,13 @@ func (v *voter) add(p peer.ID, waited time.Duration) (done bool, err error) {
 
 // remove proposes the removal of p's next seat.
 func (v *voter) remove(p peer.ID) (done bool, err error) {
-	delete(v.office.candidates, p)
+	delete(v.leadership.candidates, p)
 	if s, ok := v.live.roster.seatOf(p, true); ok {
 		v.change(raftpb.ConfChangeRemoveNode, s)
 		return false, nil
 	}
 	gone, ok := v.live.roster.seatOf(p, false)
-	if !ok || v.office.changing {
+	if !ok || v.leadership.changing {
 		return !ok, nil
 	}
 	var rest int
@@ -146,8 +146,8 @@ func (v *voter) remove(p peer.ID) (done bool, err error) {
 
 // change proposes a membership change unless one is under way.
 func (v *voter) change(kind raftpb.ConfChangeType, s seat) {
-	if !v.office.changing {
-		v.office.changing = v.raft.ProposeConfChange(confChange(kind, s)) == nil
+	if !v.leadership.changing {
+		v.leadership.changing = v.raft.ProposeConfChange(confChange(kind, s)) == nil
 	}
 }
 
@@ -164,7 +164,7 @@ func (v *voter) reconfigure() {
 		learner, learns := r.seatOf(p, true)
 		old, votes := r.seatOf(p, false)
 		_, seated := r.find(store)
-		_, asked := v.office.candidates[p]
+		_, asked := v.leadership.candidates[p]
 		switch {
 		case store == 0:
 		case learns && learner.Store != store:

@@ -20,7 +20,7 @@ func (g *Group) Recover(ctx context.Context) error {
 		if s.active != nil {
 			leader, applied = s.active.status().leader, s.active.index.Load()
 		}
-		if s.store == nil || applied == 0 || s.id.Group != s.pin.group {
+		if s.store == nil || applied == 0 || s.id.Group != s.accepted.group {
 			return refuse("this node has no log to recover from: run the command on a surviving voter")
 		}
 		if leader != "" && !view.RolledBack {
@@ -34,7 +34,7 @@ func (g *Group) Recover(ctx context.Context) error {
 		}
 		id := newIdentity()
 		id.Group, id.Predecessor, id.Started = successorID(s.id.Group, id.Store, id.Created), s.id.Group, true
-		now := max(id.Created, max(applied, s.Mark().Index)>>baseShift+1) // the clock may have been restored with the disk
+		now := max(id.Created, max(applied, s.Watermark().Index)>>baseShift+1) // the clock may have been restored with the disk
 		c, err := succeed(old, seat{Owner: ownerOf(s.self), Store: id.Store}, now)
 		if err != nil {
 			return err

@@ -33,7 +33,7 @@ func (s *supervisor) awaitsState(began time.Time) bool {
 
 // looking reports whether the search goes on, or a voter of a running group has just called. Its record may still be on the way.
 func (s *supervisor) looking() bool {
-	return s.searching || s.pin.Index == 0 && time.Since(s.greeted) < refreshTimeouts*s.cfg.ElectionTimeout
+	return s.searching || s.accepted.Index == 0 && time.Since(s.greeted) < refreshTimeouts*s.cfg.ElectionTimeout
 }
 
 // survivors returns the peers that still have the store with which they are seated in a group, sorted.
@@ -58,10 +58,10 @@ func (g *Group) believes(p peer.ID) bool {
 	return g.isClient(p) || g.cfg.TrustMembers && !g.replica.HasAuthorities()
 }
 
-// learnGroup updates the pin. If the known voters lead to no running one, it also follows the voters of this node's former record,
+// learnGroup updates the accepted group. If the known voters lead to no running one, it also follows the voters of this node's former record,
 // and the members that it believes.
 func (s *supervisor) learnGroup() {
-	p := s.pin.learn(s.cfg.Voters, s.seen)
+	p := s.accepted.learn(s.cfg.Voters, s.seen)
 	runs := func(voter peer.ID) bool {
 		return voter != s.self && s.seen[voter].Term > 0 && s.member(voter).status == "alive"
 	}
@@ -74,13 +74,13 @@ func (s *supervisor) learnGroup() {
 		}
 		p = p.learn(guides, s.seen)
 	}
-	s.setPin(p)
+	s.accept(p)
 }
 
 // rival returns a voter of another group that forbids founding, or "". One that is down counts if this node knows its group.
 func (s *supervisor) rival() peer.ID {
 	for _, p := range survivors(s.seen) {
-		if r := s.seen[p]; r.Group != s.id.Group && (!s.member(p).down() || r.Group == s.pin.group || r.has(s.self)) {
+		if r := s.seen[p]; r.Group != s.id.Group && (!s.member(p).down() || r.Group == s.accepted.group || r.has(s.self)) {
 			return p
 		}
 	}
@@ -123,7 +123,7 @@ func (s *supervisor) noteEarlierGroup() {
 		return
 	}
 	other := func(group ID) bool { return group != ID{} && group != s.id.Group }
-	s.follows = other(s.pin.group) || s.former.Index > 0 && other(s.former.Group)
+	s.follows = other(s.accepted.group) || s.former.Index > 0 && other(s.former.Group)
 	for _, r := range s.seen {
 		s.follows = s.follows || r.Index > 0 && other(r.Group) || r.Follows && r.Group == s.id.Group
 	}
@@ -139,11 +139,11 @@ func (s *supervisor) noteEarlierGroup() {
 	}
 }
 
-// pauseGrants proposes a recovery entry if this voter leads a young group that follows another. It runs before the office is announced,
+// pauseGrants proposes a recovery entry if this voter leads a young group that follows another. It runs before the leadership is announced,
 // so no command precedes the entry unless the earlier group was discovered later.
 func (v *voter) pauseGrants() {
-	if v.office != nil && !v.office.paused && !v.live.recovered && v.evidence.Load().follows && v.young(v.id) {
-		v.office.paused = v.raft.Propose(binary.BigEndian.AppendUint64([]byte{entryRecovery}, 0)) == nil
+	if v.leadership != nil && !v.leadership.paused && !v.live.recovered && v.evidence.Load().follows && v.young(v.id) {
+		v.leadership.paused = v.raft.Propose(binary.BigEndian.AppendUint64([]byte{entryRecovery}, 0)) == nil
 		v.wake.raise()
 	}
 }
@@ -169,7 +169,7 @@ func (s *supervisor) yield() {
 			s.fail(fmt.Errorf("it has founded a second group beside that of %s; 'p2pnode consensus reset' discards the second group's log", s.named(p)))
 		case s.become(newIdentity(), change{clear: true}):
 			s.log.Warn("giving up a new and unused consensus group, because the network has one already", "group", r.Group.String())
-			s.setPin(pin{group: r.Group, predecessor: r.Predecessor, roster: r.roster})
+			s.accept(acceptedGroup{group: r.Group, predecessor: r.Predecessor, roster: r.roster})
 		}
 		return
 	}

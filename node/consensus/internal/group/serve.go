@@ -201,7 +201,7 @@ func (g *Group) answer(ctx context.Context, from peer.ID, client bool, known ID,
 	if request.kind != kindAny {
 		v.awaitLeader(ctx)
 	}
-	l := v.status().office
+	l := v.status().leadership
 	if l == nil && request.kind != kindAny {
 		return v.redirect()
 	}

@@ -57,7 +57,7 @@ type counters struct{ leaders, failovers, applied, writes, snapshots, noQuorum, 
 
 // Counters count events since the start of the node.
 type Counters struct {
-	Leaders   uint64 // leaders that this voter has seen take office
+	Leaders   uint64 // changes of the leader that this voter has seen
 	Failovers uint64 // times that it gave up a leader because of the failure detector
 	Applied   uint64 // log entries that it applied, including those that it replayed at its start
 	Writes    uint64 // synced writes of its log
@@ -91,7 +91,7 @@ func (g *Group) Status() Status {
 		s.State = StateRolledBack
 	case errors.Is(known.fault, ErrVotersUnknown):
 		s.State = StateVotersUnknown
-	case known.pin.Index == 0:
+	case known.accepted.Index == 0:
 		s.State = StateFounding
 	case s.Leader == "":
 		s.State = StateNoLeader
@@ -107,7 +107,7 @@ func (g *Group) Status() Status {
 			status.Problem = "is unreachable"
 		} else if p != g.self && p == s.Leader && cutOff {
 			status.Problem = "did not answer this node's last request"
-		} else if p == g.self && known.obstacle != "" && s.Leader == "" && known.pin.Index == 0 {
+		} else if p == g.self && known.obstacle != "" && s.Leader == "" && known.accepted.Index == 0 {
 			status.Problem = known.obstacle
 		}
 		if s.Members = append(s.Members, status); p == g.self {
@@ -126,13 +126,13 @@ func (g *Group) Status() Status {
 // whyPending returns Status.Pending. led is whether the records name a leader. A voter with an intact store is not pending while there
 // is none, and neither is a founder, because the voters that they wait for may be started only after them.
 func (s *supervisor) whyPending(led bool) string {
-	seat, seated := s.pin.find(s.id.Store)
+	seat, seated := s.accepted.find(s.id.Store)
 	switch {
 	case s.store == nil:
 		return ""
-	case s.pin.Index == 0 && !s.id.Started && (s.looking() || s.seen[s.rival()].has(s.self)):
+	case s.accepted.Index == 0 && !s.id.Started && (s.looking() || s.seen[s.rival()].has(s.self)):
 		return s.obstacle
-	case s.active == nil && !s.pin.has(s.self): // it was removed, or has not been added yet
+	case s.active == nil && !s.accepted.has(s.self): // it was removed, or has not been added yet
 		return ""
 	case s.id.Outdated:
 		return "has an old disk, and waits for a leader to take it back"
@@ -143,16 +143,16 @@ func (s *supervisor) whyPending(led bool) string {
 	}
 	status := s.active.status()
 	own, known := status.roster.find(s.id.Store)
-	if s.pin.has(s.self) && (!seated || seat.Learner || !known || own.Learner || led && !status.caughtUp) {
+	if s.accepted.has(s.self) && (!seated || seat.Learner || !known || own.Learner || led && !status.caughtUp) {
 		return "is catching up"
 	}
 	return ""
 }
 
-func (s standing) role(p, leader peer.ID) string {
-	seat, votes := s.pin.seatOf(p, false)
+func (s supervisorState) role(p, leader peer.ID) string {
+	seat, votes := s.accepted.seatOf(p, false)
 	switch r, ok := s.seen[p]; {
-	case s.pin.Index == 0:
+	case s.accepted.Index == 0:
 		return RoleFounder
 	case p == leader:
 		return RoleLeader
@@ -163,16 +163,16 @@ func (s standing) role(p, leader peer.ID) string {
 }
 
 // problem returns what p's record shows to be wrong with it, as the predicate of a sentence.
-func (s standing) problem(p peer.ID, configured []peer.ID) string {
+func (s supervisorState) problem(p peer.ID, configured []peer.ID) string {
 	r, ok := s.seen[p]
 	if !ok {
 		return "publishes no store: check its consensus.voters, consensus.topic and health"
 	}
-	if s.pin.Index == 0 {
+	if s.accepted.Index == 0 {
 		return s.foundingProblem(r, configured)
 	}
-	switch seat, seated := s.pin.find(r.Store); {
-	case r.Index > 0 && r.Group != s.pin.group:
+	switch seat, seated := s.accepted.find(r.Store); {
+	case r.Index > 0 && r.Group != s.accepted.group:
 		return "is in another group"
 	case !seated:
 		return "has lost its store, and waits for a leader to take it back"
@@ -186,7 +186,7 @@ func (s standing) problem(p peer.ID, configured []peer.ID) string {
 	return ""
 }
 
-func (s standing) foundingProblem(r record, configured []peer.ID) string {
+func (s supervisorState) foundingProblem(r record, configured []peer.ID) string {
 	if r.List != listHash(configured) {
 		return "has a different list in consensus.voters"
 	}

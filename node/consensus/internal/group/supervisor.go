@@ -24,23 +24,23 @@ import (
 // refreshTimeouts is the number of election timeouts after which the supervisor reads the whole member list again.
 const refreshTimeouts = 5
 
-// standing is the supervisor's state, as other goroutines see it.
-type standing struct {
-	id      identity // zero without a store
-	pin     pin
-	failure error              // why the voter has stopped
-	fault   error              // see pin.fault
-	seen    map[peer.ID]record // with this node's own; replaced, never changed, once it is announced
+// supervisorState is the supervisor's state, as other goroutines see it.
+type supervisorState struct {
+	id       identity // zero without a store
+	accepted acceptedGroup
+	failure  error              // why the voter has stopped
+	fault    error              // see acceptedGroup.fault
+	seen     map[peer.ID]record // with this node's own; replaced, never changed, once it is announced
 
 	follows  bool   // there are signs of a group before the one that this store founds
 	obstacle string // see foundingObstacle
 	pending  string // see Status.Pending
 }
 
-// supervisor is the goroutine that owns the pin, the store and the starting and stopping of the voter.
+// supervisor is the goroutine that owns the accepted group, the store and the starting and stopping of the voter.
 type supervisor struct {
 	*Group
-	standing
+	supervisorState
 	store  *store // nil if the node is not listed, or after a failure
 	active *voter
 
@@ -97,11 +97,11 @@ func (s *supervisor) run(ctx context.Context) error {
 // load reads what the node has on its disk.
 func (s *supervisor) load(ctx context.Context) {
 	var err error
-	if s.pin, err = readPin(s.cfg.Dir); err != nil {
+	if s.accepted, err = readAccepted(s.cfg.Dir); err != nil {
 		s.log.Warn("cannot read which consensus group this node knew; it will learn the group again", "error", err)
 	}
 	s.mu.Lock()
-	s.history = s.pin.history.under(s.pin)
+	s.history = s.accepted.history.under(s.accepted)
 	s.mu.Unlock()
 	if stored, err := s.topic.Get(ctx, Key, s.self); err == nil {
 		s.former, _ = decodeRecord(stored.Value) // a malformed record reads as absent
@@ -210,7 +210,7 @@ func (s *supervisor) reconcile() {
 	if s.store != nil && s.id.Started && !s.id.Retired {
 		s.vote()
 	}
-	s.setPin(s.pin.learn(s.cfg.Voters, s.seen))
+	s.accept(s.accepted.learn(s.cfg.Voters, s.seen))
 	if s.active != nil && s.obsolete() {
 		s.retire()
 	}
@@ -245,9 +245,9 @@ func (s *supervisor) begin() {
 	}
 }
 
-// vote keeps the voter running, and the pin at least as new as its roster.
+// vote keeps the voter running, and the accepted group at least as new as its roster.
 func (s *supervisor) vote() {
-	if s.pin.predecessor == s.id.Group {
+	if s.accepted.predecessor == s.id.Group {
 		s.retire()
 		return
 	}
@@ -259,16 +259,16 @@ func (s *supervisor) vote() {
 		}
 		s.setVoter(v)
 	}
-	if own := s.active.status().roster; s.pin.group != s.id.Group || own.Index > s.pin.Index {
-		s.setPin(pin{group: s.id.Group, predecessor: s.id.Predecessor, roster: own})
+	if own := s.active.status().roster; s.accepted.group != s.id.Group || own.Index > s.accepted.Index {
+		s.accept(acceptedGroup{group: s.id.Group, predecessor: s.id.Predecessor, roster: own})
 	}
 }
 
-// obsolete reports whether the pin shows that the running voter was removed, or that its group has a successor.
+// obsolete reports whether the accepted group shows that the running voter was removed, or that its group has a successor.
 func (s *supervisor) obsolete() bool {
-	_, seated := s.pin.find(s.id.Store)
+	_, seated := s.accepted.find(s.id.Store)
 	since := s.active.status().seatedAt
-	return s.pin.group != s.id.Group || !seated && since > 0 && s.pin.Index > since
+	return s.accepted.group != s.id.Group || !seated && since > 0 && s.accepted.Index > since
 }
 
 // retire stops the voter for good. The store stays bound, so that it keeps the configured peers from founding a second group.
@@ -280,20 +280,20 @@ func (s *supervisor) retire() {
 	}
 }
 
-func (s *supervisor) setPin(p pin) {
-	if p.same(s.pin) {
+func (s *supervisor) accept(p acceptedGroup) {
+	if p.same(s.accepted) {
 		return
 	}
 	s.mu.Lock()
 	s.history = s.history.under(p)
 	p.history = s.history
 	s.mu.Unlock()
-	s.pin = p
-	s.writePin()
+	s.accepted = p
+	s.writeAccepted()
 }
 
-func (s *supervisor) writePin() {
-	if err := s.pin.write(s.cfg.Dir); err != nil {
+func (s *supervisor) writeAccepted() {
+	if err := s.accepted.write(s.cfg.Dir); err != nil {
 		s.log.Warn("cannot store the consensus group; this node will learn it again after a restart", "error", err)
 	}
 }
@@ -302,8 +302,8 @@ func (s *supervisor) writePin() {
 func (s *supervisor) record() record {
 	r := record{recordHead: recordHead{Store: s.id.Store, Created: s.id.Created, List: listHash(s.cfg.Voters), Group: s.id.Group}, extended: true}
 	r.Follows, r.Outdated = s.follows && s.id.Founding != nil, s.id.Outdated
-	if s.pin.Index > 0 && (s.id.Retired || s.id.Group == s.pin.group) {
-		r.Group, r.Predecessor, r.roster = s.pin.group, s.pin.predecessor, s.pin.roster
+	if s.accepted.Index > 0 && (s.id.Retired || s.id.Group == s.accepted.group) {
+		r.Group, r.Predecessor, r.roster = s.accepted.group, s.accepted.predecessor, s.accepted.roster
 	}
 	if s.active != nil {
 		status := s.active.status()
@@ -323,11 +323,11 @@ func (s *supervisor) announce() {
 		own = s.seen[s.self].encode()
 	}
 	s.saveHistory(false)
-	s.fault = s.pin.fault(s.seen)
-	view := View{Group: s.pin.group, Predecessor: s.pin.predecessor, Voters: s.pin.voters(s.cfg.Voters)}
-	view.Term, view.Leader = s.pin.leader(s.seen, func(p peer.ID) bool { return p != s.self && s.member(p).down() })
+	s.fault = s.accepted.fault(s.seen)
+	view := View{Group: s.accepted.group, Predecessor: s.accepted.predecessor, Voters: s.accepted.voters(s.cfg.Voters)}
+	view.Term, view.Leader = s.accepted.leader(s.seen, func(p peer.ID) bool { return p != s.self && s.member(p).down() })
 	s.pending = s.whyPending(view.Leader != "")
-	if r := s.seen[s.self]; s.active != nil && s.pin.votes(s.self) && r.Term >= view.Term { // Raft knows better than gossip
+	if r := s.seen[s.self]; s.active != nil && s.accepted.votes(s.self) && r.Term >= view.Term { // Raft knows better than gossip
 		view.Term, view.Leader = r.Term, s.active.status().leader
 	}
 	for _, p := range view.Voters {
@@ -344,10 +344,10 @@ func (s *supervisor) announce() {
 	if view.Group != s.view.Group || view.Term != s.view.Term || view.Leader != s.view.Leader {
 		s.route = route{}
 	}
-	if s.known.seen == nil || !bytes.Equal(own, s.own) || !bytes.Equal(s.pin.history.notice(), s.known.pin.history.notice()) {
+	if s.known.seen == nil || !bytes.Equal(own, s.own) || !bytes.Equal(s.accepted.history.notice(), s.known.accepted.history.notice()) {
 		s.republish.raise()
 	}
-	s.known, s.own = s.standing, own
+	s.known, s.own = s.supervisorState, own
 	if !reflect.DeepEqual(view, s.view) {
 		close(s.changed)
 		s.view, s.changed = view, make(chan struct{})
@@ -362,18 +362,18 @@ func (s *supervisor) greet(from peer.ID, h hello) *voter {
 	if h.Invite && h.Group != s.id.Group && s.active != nil {
 		s.invitedBy = from
 	}
-	trusted := slices.Contains(s.pin.trusted(s.cfg.Voters), from)
+	trusted := slices.Contains(s.accepted.trusted(s.cfg.Voters), from)
 	switch {
 	case s.store == nil || !trusted || h.Group == (ID{}):
 		return nil
 	case h.Group == s.id.Group && !s.id.Started:
 		s.begin() // the sender has seen the endorsements of all founders
-	case h.Invite && h.Group == s.pin.group && s.active == nil:
+	case h.Invite && h.Group == s.accepted.group && s.active == nil:
 		id := s.id
 		if id.Group != (ID{}) { // a store is bound only once in its life
 			id = newIdentity()
 		}
-		id.Group, id.Predecessor, id.Started = h.Group, s.pin.predecessor, true
+		id.Group, id.Predecessor, id.Started = h.Group, s.accepted.predecessor, true
 		if s.become(id, change{clear: true}) {
 			s.log.Info("joining the consensus group as a learner", "group", id.Group.String())
 		}
@@ -391,11 +391,11 @@ func (g *Group) Reset(ctx context.Context) error {
 		if own := s.seen[s.self]; own.Index > 0 {
 			s.former = own
 		}
-		s.standing, s.invitedBy = standing{}, ""
+		s.supervisorState, s.invitedBy = supervisorState{}, ""
 		s.mu.Lock()
 		s.history = history{}
 		s.mu.Unlock()
-		for _, name := range []string{storeFile, pinFile} {
+		for _, name := range []string{storeFile, acceptedFile} {
 			if err := os.Remove(filepath.Join(s.cfg.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				s.fail(err)
 				return err

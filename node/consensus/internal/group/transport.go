@@ -62,10 +62,10 @@ func (v *voter) link(ctx context.Context, p peer.ID) *link {
 // connect keeps links to the roster and to the peers that are being added, and closes other links once they are unused.
 func (v *voter) connect(ctx context.Context) {
 	wanted := v.live.roster.peers()
-	if v.office != nil {
-		for p, asked := range v.office.candidates {
+	if v.leadership != nil {
+		for p, asked := range v.leadership.candidates {
 			if wanted = append(wanted, p); time.Since(asked) > v.cfg.ElectionTimeout {
-				delete(v.office.candidates, p)
+				delete(v.leadership.candidates, p)
 			}
 		}
 	}
@@ -75,7 +75,7 @@ func (v *voter) connect(ctx context.Context) {
 		}
 	}
 	for p, l := range v.links {
-		if invite := v.office != nil && slices.Contains(wanted, p); l.invite.Swap(invite) != invite && invite {
+		if invite := v.leadership != nil && slices.Contains(wanted, p); l.invite.Swap(invite) != invite && invite {
 			l.redial.raise()
 		}
 		if time.Since(l.used) > linkTimeouts*v.cfg.ElectionTimeout {

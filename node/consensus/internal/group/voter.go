@@ -23,13 +23,13 @@ const maxInbox = 256
 
 // voterStatus is the part of a voter's state that other goroutines read. It is immutable.
 type voterStatus struct {
-	term     uint64
-	leader   peer.ID
-	roster   roster
-	seatedAt uint64   // the index of the newest roster that has this store; 0 if none had
-	office   *Leader  // nil unless this voter leads
-	commit   position // see progress
-	caughtUp bool
+	term       uint64
+	leader     peer.ID
+	roster     roster
+	seatedAt   uint64   // the index of the newest roster that has this store; 0 if none had
+	leadership *Leader  // nil unless this voter leads
+	commit     position // see progress
+	caughtUp   bool
 }
 
 // inbound is a Raft message from a peer. The message is nil if the peer's stream has closed.
@@ -66,7 +66,7 @@ type voter struct {
 	seatedAt      uint64
 	links         map[peer.ID]*link
 	senders       map[peer.ID]uint64 // the store from which each peer last sent a message
-	office        *office
+	leadership    *leadership
 	lastLead      <-chan struct{} // closed when the latest call of Service.Lead has returned
 	failover      failover
 	progress      progress
@@ -90,7 +90,7 @@ func startVoter(g *Group, s *store, id identity) (*voter, error) {
 		defer close(v.done)
 		defer v.workers.Wait()
 		defer cancel()
-		defer v.leaveOffice()
+		defer v.stepDown()
 		v.err = contain(func() error { return v.run(ctx) })
 	}()
 	return v, nil
@@ -162,8 +162,8 @@ func (v *voter) run(ctx context.Context) error {
 	for {
 		var proposals <-chan *proposal
 		var reads <-chan chan struct{}
-		if v.office != nil {
-			proposals, reads = v.office.proposals, v.office.reads
+		if v.leadership != nil {
+			proposals, reads = v.leadership.proposals, v.leadership.reads
 		}
 		var err error
 		select {
@@ -203,8 +203,8 @@ func (v *voter) step(ctx context.Context) error {
 			return err
 		}
 	}
-	if v.office != nil && len(v.office.proposals) > 0 {
-		v.propose(<-v.office.proposals)
+	if v.leadership != nil && len(v.leadership.proposals) > 0 {
+		v.propose(<-v.leadership.proposals)
 	}
 	if err := v.checkStore(); err != nil { // before any message leaves
 		return err
@@ -215,7 +215,7 @@ func (v *voter) step(ctx context.Context) error {
 			return err
 		}
 	}
-	v.updateOffice(ctx)
+	v.updateLeadership(ctx)
 	v.pauseGrants()
 	if err := v.compact(); err != nil {
 		return err
@@ -322,8 +322,8 @@ func (v *voter) process(rd raft.Ready) error {
 			return err
 		}
 	}
-	if v.office != nil {
-		v.office.confirm(rd.ReadStates, v.live.applied)
+	if v.leadership != nil {
+		v.leadership.confirm(rd.ReadStates, v.live.applied)
 	}
 	v.raft.Advance(rd)
 	return nil
@@ -358,8 +358,8 @@ func (v *voter) apply(e *raftpb.Entry) error {
 		v.raft.ApplyConfChange(result.(*raftpb.ConfChange))
 		v.rosterChanged()
 	}
-	if v.office != nil && e.GetTerm() == v.office.Term {
-		v.office.applied(e, result)
+	if v.leadership != nil && e.GetTerm() == v.leadership.Term {
+		v.leadership.applied(e, result)
 	}
 	return nil
 }
@@ -374,13 +374,13 @@ func (v *voter) report() {
 		term: basic.GetTerm(), leader: v.peerOf(basic.Lead), roster: v.live.roster, seatedAt: v.seatedAt,
 		commit: v.progress.commit, caughtUp: v.progress.caughtUp,
 	}
-	if v.office != nil {
-		now.office = v.office.Leader
+	if v.leadership != nil {
+		now.leadership = v.leadership.Leader
 	} else if now.leader == v.self {
 		now.leader = "" // it cannot serve requests yet
 	}
 	was := v.status()
-	if was != nil && was.term == now.term && was.leader == now.leader && was.roster.Index == now.roster.Index && was.office == now.office &&
+	if was != nil && was.term == now.term && was.leader == now.leader && was.roster.Index == now.roster.Index && was.leadership == now.leadership &&
 		was.commit == now.commit && was.caughtUp == now.caughtUp {
 		return
 	}

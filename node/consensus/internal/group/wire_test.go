@@ -62,7 +62,7 @@ func TestVectorsOfTheProtocol(t *testing.T) {
 		"heartbeat from B to A, term 2, commit 2":           raftFrame(t, heartbeat),
 		"request to add A":                                  encodeRequest(id.Group, frame{kindAdd, appendFixed(nil, ownerOf(a))}),
 		"tail: entry 7 of term 2, `follows`":                appendFixed(nil, recordTail{Commit: position{7, 2}, Follows: true}),
-		"notice of a lease":                                 history{Mark: Mark{Group: id.Group}, Leased: true}.notice(),
+		"notice of a lease":                                 history{Watermark: Watermark{Group: id.Group}, Leased: true}.notice(),
 		"request `0b` of A, forwarded":                      encodeRequest(id.Group, frame{kindForward, append(appendFixed(nil, forwardHead{ownerOf(a), kindLeader}), 11)}),
 		"redirect to B":                                     frame{kindRedirect, appendFixed(nil, ownerOf(b))}.encode(),
 		"refusal `no`":                                      textFrame(kindRefused, errors.New("no")).encode(),
@@ -101,7 +101,7 @@ func FuzzRecordsAndSnapshots(f *testing.F) {
 			require.True(t, bytes.HasPrefix(data, r.encode()))
 			configured := []peer.ID{testPeer(1)}
 			records := map[peer.ID]record{testPeer(1): r}
-			require.LessOrEqual(t, len(pin{}.learn(configured, records).peers()), maxSeats)
+			require.LessOrEqual(t, len(acceptedGroup{}.learn(configured, records).peers()), maxSeats)
 		}
 		if s, err := decodeSnapshot(data); err == nil {
 			require.Equal(t, data, s.encode())

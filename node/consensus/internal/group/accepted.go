@@ -16,20 +16,20 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
-// pinFile is the name of the file that holds the pin.
-const pinFile = "consensus.pin"
+// acceptedFile is the name of the file that holds the accepted group.
+const acceptedFile = "consensus.pin"
 
-// pin is the group that a node has accepted, with the newest roster that it has seen. The zero pin means none.
-type pin struct {
+// acceptedGroup is the group that a node has accepted, with the newest roster that it has seen. The zero value means none.
+type acceptedGroup struct {
 	group, predecessor ID
 	roster
 	history history // as last stored
 }
 
-func (p pin) same(q pin) bool { return p.group == q.group && p.Index == q.Index }
+func (p acceptedGroup) same(q acceptedGroup) bool { return p.group == q.group && p.Index == q.Index }
 
 // voters returns the peers of the roster, or the configured ones if there is none.
-func (p pin) voters(configured []peer.ID) []peer.ID {
+func (p acceptedGroup) voters(configured []peer.ID) []peer.ID {
 	if p.Index == 0 {
 		return configured
 	}
@@ -37,10 +37,12 @@ func (p pin) voters(configured []peer.ID) []peer.ID {
 }
 
 // trusted returns the peers whose records count.
-func (p pin) trusted(configured []peer.ID) []peer.ID { return append(p.peers(), configured...) }
+func (p acceptedGroup) trusted(configured []peer.ID) []peer.ID {
+	return append(p.peers(), configured...)
+}
 
 // learn follows the records of trusted peers to the newest roster, and from a group to its successor.
-func (p pin) learn(configured []peer.ID, records map[peer.ID]record) pin {
+func (p acceptedGroup) learn(configured []peer.ID, records map[peer.ID]record) acceptedGroup {
 	left := []ID{} // guards against records that name each other as predecessors
 	for again := true; again; {
 		again = false
@@ -52,15 +54,15 @@ func (p pin) learn(configured []peer.ID, records map[peer.ID]record) pin {
 				left = append(left, p.group)
 			}
 			if newer || succeeds {
-				p, again = pin{group: r.Group, predecessor: r.Predecessor, roster: r.roster}, true
+				p, again = acceptedGroup{group: r.Group, predecessor: r.Predecessor, roster: r.roster}, true
 			}
 		}
 	}
 	return p
 }
 
-// fault returns ErrReplaced if the pinned voters publish only unrelated groups, and ErrVotersUnknown if they publish nothing.
-func (p pin) fault(records map[peer.ID]record) error {
+// fault returns ErrReplaced if the accepted voters publish only unrelated groups, and ErrVotersUnknown if they publish nothing.
+func (p acceptedGroup) fault(records map[peer.ID]record) error {
 	held, foreign := false, false
 	for _, from := range p.peers() {
 		r, ok := records[from]
@@ -79,7 +81,7 @@ func (p pin) fault(records map[peer.ID]record) error {
 }
 
 // leader returns the highest term that a running voter publishes, and its leader. There is none if that peer is down or has stepped down.
-func (p pin) leader(records map[peer.ID]record, down func(peer.ID) bool) (term uint64, leader peer.ID) {
+func (p acceptedGroup) leader(records map[peer.ID]record, down func(peer.ID) bool) (term uint64, leader peer.ID) {
 	for _, from := range p.peers() {
 		r := records[from]
 		if r.Group != p.group || r.Term < term || down(from) {
@@ -98,10 +100,10 @@ func (p pin) leader(records map[peer.ID]record, down func(peer.ID) bool) (term u
 	return term, leader
 }
 
-func readPin(dir string) (p pin, err error) {
-	b, err := os.ReadFile(filepath.Join(dir, pinFile))
+func readAccepted(dir string) (p acceptedGroup, err error) {
+	b, err := os.ReadFile(filepath.Join(dir, acceptedFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return pin{}, nil
+		return acceptedGroup{}, nil
 	}
 	var ids [2]ID
 	if err == nil {
@@ -117,13 +119,13 @@ func readPin(dir string) (p pin, err error) {
 		_, err = cutFixed(b, &p.history)
 	}
 	if err != nil {
-		return pin{}, fmt.Errorf("reading %s: %w", pinFile, err)
+		return acceptedGroup{}, fmt.Errorf("reading %s: %w", acceptedFile, err)
 	}
 	p.group, p.predecessor = ids[0], ids[1]
 	return p, nil
 }
 
-// write replaces the pin file atomically.
-func (p pin) write(dir string) error {
-	return atomicfile.Write(filepath.Join(dir, pinFile), seal(appendFixed(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor})), p.history)))
+// write replaces the file atomically.
+func (p acceptedGroup) write(dir string) error {
+	return atomicfile.Write(filepath.Join(dir, acceptedFile), seal(appendFixed(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor})), p.history)))
 }

@@ -11,14 +11,14 @@ import (
 // maxForbidden bounds Count.Forbidden.
 const maxForbidden = 3
 
-// Scope selects what a Takeover adopts. The zero value selects the copies that the owner keeps for others and that this node has verified.
+// Scope selects what an Adoption adopts. The zero value selects the copies that the owner keeps for others and that this node has verified.
 type Scope struct {
 	Own        bool // also the owner's own writes
 	Unverified bool // also copies that this node has not verified
 	Revoking   bool // the owner is about to lose access, which also affects other owners' copies of its writes
 }
 
-// Count is what a Takeover has found so far. It counts keys.
+// Count is what an Adoption has found so far. It counts keys.
 type Count struct {
 	Written    int // values that the owner wrote; with Scope.Revoking also those that only keepers hold
 	Kept       int // values of other authors that only the owner holds
@@ -31,8 +31,8 @@ type Count struct {
 	Forbidden []string // prefixes of the first few write rules that contribute to Left
 }
 
-// Takeover is an adoption in progress. It may fill three quarters of this node's quota.
-type Takeover struct {
+// Adoption is an adoption in progress. It may fill three quarters of this node's quota.
+type Adoption struct {
 	Count
 
 	scan
@@ -44,9 +44,9 @@ type Takeover struct {
 	seen   map[string]bool // keys that were found in the copies of other owners
 }
 
-// Takeover begins the adoption of what depends on owner. To count only, discard what Next returns.
-func (k *Keeper) Takeover(v *View, owner gossipstate.ID, scope Scope) *Takeover {
-	t := &Takeover{k: k, owner: owner, scope: scope, budget: budgetOf(v, k.self), legacy: map[gossipstate.ID]bool{}, seen: map[string]bool{}}
+// Adoption begins the adoption of what depends on owner. To count only, discard what Next returns.
+func (k *Keeper) Adoption(v *View, owner gossipstate.ID, scope Scope) *Adoption {
+	t := &Adoption{k: k, owner: owner, scope: scope, budget: budgetOf(v, k.self), legacy: map[gossipstate.ID]bool{}, seen: map[string]bool{}}
 	t.budget.values, t.budget.valueBytes = t.budget.entries, t.budget.bytes
 	t.owners = []gossipstate.ID{owner}
 	for _, m := range v.Members {
@@ -58,7 +58,7 @@ func (k *Keeper) Takeover(v *View, owner gossipstate.ID, scope Scope) *Takeover 
 }
 
 // Next returns the next slice of copies, which must be committed before the state changes.
-func (t *Takeover) Next(v *View) (copies []gossipstate.Mutation, done bool) {
+func (t *Adoption) Next(v *View) (copies []gossipstate.Mutation, done bool) {
 	list := func(owner gossipstate.ID) []gossipstate.Record {
 		if owner == t.owner {
 			return v.State.ListOwned(owner, "")
@@ -67,7 +67,7 @@ func (t *Takeover) Next(v *View) (copies []gossipstate.Mutation, done bool) {
 	}
 	done = t.slice(v.State, list, func(r gossipstate.Record) {
 		key := r.Entry.Key
-		switch s := v.standingOf(key); {
+		switch s := v.stateOf(key); {
 		case s == nil:
 			if !v.absent(r) && !gossipstate.Shared("", key) && !gossipstate.Internal(key) {
 				t.Owned++
@@ -83,8 +83,8 @@ func (t *Takeover) Next(v *View) (copies []gossipstate.Mutation, done bool) {
 	return copies, done
 }
 
-// take counts a latest write, and copies it if it is in the scope and has no other holder that lasts.
-func (t *Takeover) take(v *View, s *standing, copies *[]gossipstate.Mutation) {
+// take counts a latest write, and copies it if it is in the scope and has no other owner that lasts.
+func (t *Adoption) take(v *View, s *keyState, copies *[]gossipstate.Mutation) {
 	count := func(n *int) {
 		if !s.absent {
 			*n++
@@ -124,8 +124,8 @@ func (t *Takeover) take(v *View, s *standing, copies *[]gossipstate.Mutation) {
 
 // lasts reports whether the latest write still wins without the owner. A legacy keeper is about to replace its copy of the owner's own
 // value with a tombstone, so lasts makes that copy the rival.
-func (t *Takeover) lasts(s *standing, own bool) bool {
-	for _, h := range s.holders {
+func (t *Adoption) lasts(s *keyState, own bool) bool {
+	for _, h := range s.entries {
 		if own && !s.absent && h.Owner != t.owner && t.legacy[h.Owner] && beats(h, s.rival) {
 			s.rival = h
 		}
@@ -145,7 +145,7 @@ func (k *Keeper) Copies(v *View, orphans []gossipstate.Record) (copies []gossips
 	b.values, b.valueBytes = b.entries, b.bytes
 	var work scan
 	for _, r := range orphans {
-		if m, ok := v.copyFor(k.self, v.standingAround(r)); ok && b.take(&m, true) {
+		if m, ok := v.copyFor(k.self, v.stateAround(r)); ok && b.take(&m, true) {
 			work.write(&copies, m)
 		}
 		if work.work >= sliceWork {

@@ -13,28 +13,28 @@ type notice struct {
 	RolledBack bool // it has seen the group's log go back
 }
 
-// Mark is how far the log of a group is known to have come.
-type Mark struct {
+// Watermark is how far the log of a group is known to have come.
+type Watermark struct {
 	Group ID
 	Index uint64 // as the state machine sees it; it must also rise from a group to its successor
 	Last  uint64 // a second number that never falls within one group; its meaning is left to the Service
 }
 
-// history is a node's experience with the group that it has pinned. It is stored with the pin.
+// history is a node's experience with the group that it has accepted. It is stored with the accepted group.
 type history struct {
-	Mark
+	Watermark
 	Leased, RolledBack bool
 }
 
-// under returns the history that remains once p is pinned.
-func (h history) under(p pin) history {
+// under returns the history that remains once p is accepted.
+func (h history) under(p acceptedGroup) history {
 	switch h.Group {
 	case p.group:
 		return h
 	case p.predecessor:
-		return history{Mark: Mark{Group: p.group, Index: h.Index}}
+		return history{Watermark: Watermark{Group: p.group, Index: h.Index}}
 	}
-	return history{Mark: Mark{Group: p.group}}
+	return history{Watermark: Watermark{Group: p.group}}
 }
 
 // notice returns the encoded notice, or nil if there is nothing to publish.
@@ -45,15 +45,15 @@ func (h history) notice() []byte {
 	return appendFixed(nil, notice{h.Group, h.Leased, h.RolledBack})
 }
 
-// Mark returns the highest numbers that were passed to Advance. After a crash, those of the last five election timeouts may be missing.
-func (g *Group) Mark() Mark {
+// Watermark returns the highest numbers that were passed to Advance. After a crash, those of the last five election timeouts may be missing.
+func (g *Group) Watermark() Watermark {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.history.Mark
+	return g.history.Watermark
 }
 
-// Advance raises the mark to m, if m is of the pinned group.
-func (g *Group) Advance(m Mark) {
+// Advance raises the watermark to m, if m is of the accepted group.
+func (g *Group) Advance(m Watermark) {
 	g.updateHistory(m.Group, func(h *history) { h.Index, h.Last = max(h.Index, m.Index), max(h.Last, m.Last) })
 }
 
@@ -63,7 +63,7 @@ func (g *Group) NoteLease(group ID) {
 	g.leased.raise()
 }
 
-// NoteRollback records that a group has answered with numbers below the mark. Calls then fail with ErrRolledBack, on all nodes, until
+// NoteRollback records that a group has answered with numbers below the watermark. Calls then fail with ErrRolledBack, on all nodes, until
 // the group has a successor.
 func (g *Group) NoteRollback(group ID) {
 	g.updateHistory(group, func(h *history) { h.RolledBack, g.known.fault = true, ErrRolledBack })
@@ -86,19 +86,19 @@ func (s *supervisor) saveHistory(all bool) {
 	s.mu.Lock()
 	h := s.history
 	s.mu.Unlock()
-	if was := s.pin.history; h.Leased != was.Leased || h.RolledBack != was.RolledBack || all && h != was {
-		s.pin.history = h
-		s.writePin()
+	if was := s.accepted.history; h.Leased != was.Leased || h.RolledBack != was.RolledBack || all && h != was {
+		s.accepted.history = h
+		s.writeAccepted()
 	}
 }
 
-// rollbackReported reports whether a client has published that the log of the pinned group went back.
+// rollbackReported reports whether a client has published that the log of the accepted group went back.
 func (s *supervisor) rollbackReported() bool {
 	s.mu.Lock()
 	notices := s.notices
 	s.mu.Unlock()
 	for p, n := range notices {
-		if n.RolledBack && n.Group == s.pin.group && s.isClient(p) {
+		if n.RolledBack && n.Group == s.accepted.group && s.isClient(p) {
 			return true
 		}
 	}

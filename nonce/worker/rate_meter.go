@@ -7,17 +7,17 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// paceSteps is over how many steps of the count a pace is taken at least: just before the next one it is an eighth too low.
-const paceSteps = 8
+// rateSteps is the least number of steps of the count over which a rate is measured. Just before the next step, it is an eighth too low.
+const rateSteps = 8
 
-// pace measures the nonces per second that all workers search in a job. Their progress arrives in whole cells, in steps that may be
-// minutes apart, so the rate is taken over the last rateWindow or the last paceSteps steps, whichever is longer.
-type pace struct {
+// rateMeter measures the nonces per second that all workers search in a job. Their progress arrives in whole cells, in steps that may be
+// minutes apart, so the rate is taken over the last rateWindow or the last rateSteps steps, whichever is longer.
+type rateMeter struct {
 	samples []sample // a tick or more apart, each with more nonces than the one before
 }
 
 // sample notes how many nonces are searched at now, and whether somebody holds cells. It is called about once a tick.
-func (p *pace) sample(done uint64, busy bool, now time.Time) {
+func (p *rateMeter) sample(done uint64, busy bool, now time.Time) {
 	if n := len(p.samples); n > 0 {
 		switch last := p.samples[n-1]; {
 		case done < last.tried: // a worker has taken something back
@@ -29,14 +29,14 @@ func (p *pace) sample(done uint64, busy bool, now time.Time) {
 		}
 	}
 	p.samples = append(p.samples, sample{at: now, tried: done})
-	for len(p.samples) > paceSteps+1 && now.Sub(p.samples[1].at) >= rateWindow {
+	for len(p.samples) > rateSteps+1 && now.Sub(p.samples[1].at) >= rateWindow {
 		p.samples = p.samples[1:]
 	}
 }
 
 // rate is nonces a second up to now, when done are searched. It is 0 before the first step, and when none has come for a
 // rateWindow more than all that are remembered took.
-func (p *pace) rate(done uint64, now time.Time) float64 {
+func (p *rateMeter) rate(done uint64, now time.Time) float64 {
 	if len(p.samples) == 0 {
 		return 0
 	}
@@ -49,7 +49,7 @@ func (p *pace) rate(done uint64, now time.Time) float64 {
 }
 
 // latest is the rate up to now, as of the last sample.
-func (p *pace) latest(now time.Time) float64 {
+func (p *rateMeter) latest(now time.Time) float64 {
 	if len(p.samples) == 0 {
 		return 0
 	}
@@ -58,18 +58,18 @@ func (p *pace) latest(now time.Time) float64 {
 
 // run holds the paces of a running job: that of all workers together, and that of each.
 type run struct {
-	pace
-	workers map[nonce.ID]*pace
+	rateMeter
+	workers map[nonce.ID]*rateMeter
 }
 
 // sampleWorkers notes the nonces that each worker has reported, and forgets the workers that are not listed.
 func (r *run) sampleWorkers(reported iter.Seq2[nonce.ID, uint64], now time.Time) {
 	old := r.workers
-	r.workers = make(map[nonce.ID]*pace, len(old))
+	r.workers = make(map[nonce.ID]*rateMeter, len(old))
 	for w, nonces := range reported {
 		p := old[w]
 		if p == nil {
-			p = &pace{}
+			p = &rateMeter{}
 		}
 		p.sample(nonces, true, now)
 		r.workers[w] = p
