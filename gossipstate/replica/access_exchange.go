@@ -186,7 +186,7 @@ func (t *loop) listsRefused(p peer.ID, versions *[]wire.Want) {
 	if !t.asksFeedOf(p) {
 		by, _ := linkID(p)
 		t.feed.published = nil
-		t.RefusedBy(by, versions)
+		t.holder.RefusedBy(by, versions)
 	}
 }
 

@@ -49,16 +49,16 @@ func (t *loop) commitAccess(edit []gossipstate.Mutation, events []gossipstate.Ac
 	for i := range events {
 		e := &events[i]
 		e.Time, e.Authority, e.Actor = uint64(now.UnixMilli()), t.r.self, actor
-		e.Name = cmp.Or(e.Name, t.NameOf(e.Member))
+		e.Name = cmp.Or(e.Name, t.view.NameOf(e.Member))
 	}
 	var record []gossipstate.Mutation
 	if len(events) > 0 {
-		record = t.Access().With(edit).AppendLog(t.Me.Generation, events) // a restore brings segments of its own
+		record = t.view.Access().With(edit).AppendLog(t.view.Me.Generation, events) // a restore brings segments of its own
 	}
-	_, err := t.Commit(t.Members(), overlay(edit, record), now)
+	_, err := t.holder.Commit(t.view.Members(), overlay(edit, record), now)
 	if _, full := errors.AsType[*gossipstate.QuotaError](err); full && len(record) > 0 {
 		t.r.log.Warn("the access list is full, so a change is not recorded in its log")
-		_, err = t.Commit(t.Members(), edit, now)
+		_, err = t.holder.Commit(t.view.Members(), edit, now)
 	}
 	if err != nil {
 		return err

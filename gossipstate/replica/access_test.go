@@ -231,7 +231,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		require.Equal(t, []peer.ID{b.host.ID()}, refused.Writers)
 		// A write that breaks the rule wins on no node and is not forwarded.
 		other.inLoop(t, func(tb *loop) {
-			_, err := tb.Commit(tb.Topic("main"), []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
+			_, err := tb.holder.Commit(tb.view.Topic("main"), []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
 			require.NoError(t, err)
 		})
 		within(t, 5*time.Second, "its rumor is refused", func() bool {
@@ -249,7 +249,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		within(t, 5*time.Second, "what the other one wrote before counts again", func() bool {
 			for _, n := range c.nodes {
 				allowed := false
-				n.inLoop(t, func(tb *loop) { allowed = tb.Access().Writers().Allow(other.self, "app/color") })
+				n.inLoop(t, func(tb *loop) { allowed = tb.view.Access().Writers().Allow(other.self, "app/color") })
 				if !allowed {
 					return false
 				}
@@ -445,8 +445,8 @@ func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
 		copied := false
 		within(t, 10*time.Second, "the grant arrives", func() (granted bool) {
 			next.inLoop(t, func(tb *loop) {
-				granted = tb.Access().Authority(next.self)
-				copied = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[1].self)
+				granted = tb.view.Access().Authority(next.self)
+				copied = tb.view.Members().State.Access([]gossipstate.ID{next.self}).Member(members[1].self)
 			})
 			return granted
 		})
@@ -464,7 +464,7 @@ func TestAuthorityGrantedBeforeItsStartCopiesTheListWhenReady(t *testing.T) {
 		<-next.Ready()
 		copied := false
 		next.inLoop(t, func(tb *loop) {
-			copied = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[0].self)
+			copied = tb.view.Members().State.Access([]gossipstate.ID{next.self}).Member(members[0].self)
 		})
 		require.True(t, copied, "a restart as the only authority would drop all members")
 	})
@@ -481,7 +481,9 @@ func TestAnAuthorityIsReplacedUnderLoadAndNoUpdateIsLost(t *testing.T) {
 		}
 		old.grantAs(t, next, gossipstate.RoleAuthority)
 		within(t, 5*time.Second, "its own list says all", func() (all bool) {
-			next.inLoop(t, func(tb *loop) { all = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[3].self) })
+			next.inLoop(t, func(tb *loop) {
+				all = tb.view.Members().State.Access([]gossipstate.ID{next.self}).Member(members[3].self)
+			})
 			return all
 		})
 		written := 0

@@ -24,12 +24,12 @@ func (n *node) crowd(t *testing.T, count int) {
 // opened makes the node admit all owners, as it does at its start.
 func (n *node) opened(t *testing.T) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.Admission.LimitArrivals(policy.ArrivalRate, wire.MaxOwners) })
+	n.inLoop(t, func(tb *loop) { tb.holder.Admission.LimitArrivals(policy.ArrivalRate, wire.MaxOwners) })
 }
 
 func (n *node) owners(t *testing.T) (count int) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { count = len(tb.Members().State.Items()) })
+	n.inLoop(t, func(tb *loop) { count = len(tb.view.Members().State.Items()) })
 	return count
 }
 
@@ -81,7 +81,7 @@ func TestTheStateOfNonMembersIsNotFetchedAgainAndAgain(t *testing.T) {
 		a.crowd(t, 100) // they write nothing on main, so a hash on main could belong to any of them
 		time.Sleep(2 * policy.StartupPeriod)
 		a.opened(t)
-		b.inLoop(t, func(tb *loop) { tb.Admission.LimitArrivals(0, 0) })
+		b.inLoop(t, func(tb *loop) { tb.holder.Admission.LimitArrivals(0, 0) })
 		for range policy.ArrivalBurst + 1 {
 			nonMember := newAuthor(t)
 			nonMember.set(t, "~/k", strings.Repeat("x", 10_000))

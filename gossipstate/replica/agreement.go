@@ -23,7 +23,7 @@ const askSilence = 6 * time.Second
 // Ask requests the topic's digests from every other live member that holds the topic. It dials those that are not connected, and asks
 // through a peer if that fails. The responses are in the order of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
-	holders, _, err := t.liveHolders(ctx, (*holder.Holder).LiveHolders)
+	holders, _, err := t.liveHolders(ctx, (*holder.View).LiveHolders)
 	if err != nil {
 		return nil, err
 	}
@@ -47,14 +47,14 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 }
 
 // liveHolders returns the other live holders that list selects, and whether this node was current at the same moment.
-func (t *Topic) liveHolders(ctx context.Context, list func(*holder.Holder, string, time.Time) []gossipstate.ID,
+func (t *Topic) liveHolders(ctx context.Context, list func(*holder.View, string, time.Time) []gossipstate.ID,
 ) (holders []gossipstate.ID, current bool, err error) {
 	err = t.do(ctx, func(tb *loop, _ *topicState) {
 		now := time.Now()
-		if tb.Live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
-			tb.DecideContact(now)
+		if tb.view.Live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
+			tb.holder.DecideContact(now)
 		}
-		holders, current = list(tb.Holder, t.name, now), t.Contact().State == ContactCurrent
+		holders, current = list(tb.view, t.name, now), t.Contact().State == ContactCurrent
 	})
 	return holders, current, err
 }
@@ -110,7 +110,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	defer cancel()
 	recheck := time.NewTicker(seenRecheck)
 	defer recheck.Stop()
-	holders, current, err := t.liveHolders(ctx, (*holder.Holder).Confirmers)
+	holders, current, err := t.liveHolders(ctx, (*holder.View).Confirmers)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -141,7 +141,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 		case r := <-w.results:
 			held[r.member] = r.held
 		case <-recheck.C:
-			holders, current, err = t.liveHolders(ctx, (*holder.Holder).Confirmers)
+			holders, current, err = t.liveHolders(ctx, (*holder.View).Confirmers)
 			width = min(2*width+1, len(holders))
 			w.ask(ctx, holders, width)
 		}

@@ -45,7 +45,7 @@ type SavedTopic struct {
 func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topics []SavedTopic, err error) {
 	_ = r.catchUp(ctx, wire.Members) // if it is not current, neither are the other topics
 	names := r.Topics()
-	if err := r.read(ctx, func(t *loop) { names = slices.AppendSeq(names, maps.Keys(t.Lists.Listed())) }); err != nil {
+	if err := r.read(ctx, func(t *loop) { names = slices.AppendSeq(names, maps.Keys(t.view.Lists.Listed())) }); err != nil {
 		return nil, err
 	}
 	slices.Sort(names)
@@ -125,7 +125,7 @@ func (r *Replica) catchUp(ctx context.Context, name string) error {
 // AbandonedTopics returns, sorted, the topics that this node has seen members hold, and that no member holds now.
 // Backup cannot read them. The Store remembers up to 256 names. Errors: ErrStopped and that of ctx.
 func (r *Replica) AbandonedTopics(ctx context.Context) (names []string, err error) {
-	err = r.read(ctx, func(t *loop) { names = t.Contact.Abandoned(t.Lists.Listed()) })
+	err = r.read(ctx, func(t *loop) { names = t.view.Contact.Abandoned(t.view.Lists.Listed()) })
 	return names, err
 }
 
@@ -250,7 +250,7 @@ func (c *remoteTopic) pull(ctx context.Context, s *session.Session, from wire.ID
 	}
 	if err := c.r.do(ctx, func(t *loop) {
 		items = slices.DeleteFunc(items, func(it wire.Item) bool {
-			return lifetime.AccessRefusal(t.Access(), c.name, it.Owner, it.Generation) != ""
+			return lifetime.AccessRefusal(t.view.Access(), c.name, it.Owner, it.Generation) != ""
 		})
 	}); err != nil {
 		return err

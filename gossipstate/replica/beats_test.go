@@ -66,9 +66,9 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 func (n *node) renewIn(t *testing.T, beats uint32) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
-		tb.Me.Chain = liveness.NewChain(n.self, tb.Me.Generation, [16]byte{7}, liveness.ReanchorLeft+beats)
-		tb.Me.T0 = time.Now()
-		require.NoError(t, tb.CommitDecided(lifetime.Commit{Topic: wire.Members, Purpose: lifetime.Collect}, time.Now()))
+		tb.view.Me.Chain = liveness.NewChain(n.self, tb.view.Me.Generation, [16]byte{7}, liveness.ReanchorLeft+beats)
+		tb.view.Me.T0 = time.Now()
+		require.NoError(t, tb.holder.CommitDecided(lifetime.Commit{Topic: wire.Members, Purpose: lifetime.Collect}, time.Now()))
 	})
 }
 
@@ -83,7 +83,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		require.NoError(t, st.Close())
 		time.Sleep(2 * time.Minute) // the tombstone need not be kept any more, but cannot be dropped
-		a.inLoop(t, func(tb *loop) { require.Len(t, tb.Members().State.Tombstones(a.self), 1) })
+		a.inLoop(t, func(tb *loop) { require.Len(t, tb.view.Members().State.Tombstones(a.self), 1) })
 		a.renewIn(t, 20)
 		within(t, 5*time.Second, "all know the short chain", func() bool { return c.equal(c.nodes...) })
 		short := a.digest(t, "members", a.self)
@@ -146,9 +146,9 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 		a.inLoop(t, func(tb *loop) {
 			l := tb.links[b.host.ID()]
 			l.beats.PortKnown = true
-			tb.Engine.ProbePort(&l.beats.Stream, time.Now())
-			require.Len(t, tb.Engine.Ready(time.Now()).ProbePort, 1)
-			tb.Transitions(tb.Engine.PortRefused(&l.beats.Stream, time.Now()))
+			tb.holder.Engine.ProbePort(&l.beats.Stream, time.Now())
+			require.Len(t, tb.holder.Engine.Ready(time.Now()).ProbePort, 1)
+			tb.holder.Transitions(tb.holder.Engine.PortRefused(&l.beats.Stream, time.Now()))
 		})
 		require.Equal(t, "suspect", a.status(t, b))
 		within(t, time.Second, "it is dead", func() bool { return a.status(t, b) == "dead" })
@@ -213,7 +213,7 @@ func TestForgedBeatsOfOthersDoNotEndTheStreamOfANeighbour(t *testing.T) {
 // heardOf is the index of the newest beat that the besieged node knows of another.
 func (s *siege) heardOf(t *testing.T, of *node) (index uint32) {
 	s.n.inLoop(t, func(tb *loop) {
-		proof, _ := tb.Live.Proof(of.self)
+		proof, _ := tb.view.Live.Proof(of.self)
 		index = proof.Index
 	})
 	return index
@@ -320,7 +320,9 @@ func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
 		for inbound, began := 0, time.Now(); inbound < policy.NeighboursMax; {
 			require.Less(t, time.Since(began), time.Hour, "all its neighbours are guests")
 			time.Sleep(10 * time.Second)
-			full.inLoop(t, func(tb *loop) { inbound = tb.Peers.Neighbours(func(p *policy.Peer) bool { return !p.Stream.Outbound }) })
+			full.inLoop(t, func(tb *loop) {
+				inbound = tb.view.Peers.Neighbours(func(p *policy.Peer) bool { return !p.Stream.Outbound })
+			})
 		}
 		first, late := c.nodes[1], c.start()
 		before := full.count(CountBeat, "refused")

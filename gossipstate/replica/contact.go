@@ -155,11 +155,11 @@ var contactStates = map[contact.State]ContactState{
 var errIncomplete = errors.New("this node lacks state")
 
 // incompleteError explains a decision with contact.Result.Incomplete.
-func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
+func (r *Replica) incompleteError(view *holder.View, topic string) error {
 	switch {
 	case r.follows:
 		return r.memoryFull()
-	case h.ExceedsLimits(topic):
+	case view.ExceedsLimits(topic):
 		return fmt.Errorf("%w of topic %s, because a member owns more than its limits allow: "+
 			"delete keys, or give it the profile or the Config.LargeState of that member", errIncomplete, topic)
 	}
@@ -168,24 +168,24 @@ func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
 
 // publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower or
 // reader, or nil.
-func (r *Replica) publishContacts(h *holder.Holder, fault error, reader bool) {
+func (r *Replica) publishContacts(view *holder.View, fault error, reader bool) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
-	for name, result := range h.Contact.Results {
-		c := Contact{Topic: name, State: contactStates[result.State], Empty: h.Empty(name), Last: result.Last, Err: fault}
+	for name, result := range view.Contact.Results {
+		c := Contact{Topic: name, State: contactStates[result.State], Empty: view.Empty(name), Last: result.Last, Err: fault}
 		switch c.Reader = reader; {
 		case fault != nil:
 		case result.Incomplete:
-			c.Err = r.incompleteError(h, name)
-		case c.State == ContactNotAdmitted && h.Reads():
-			c.Err = r.notPublished([]string{name}, h.Access().Published())
+			c.Err = r.incompleteError(view, name)
+		case c.State == ContactNotAdmitted && view.Reads():
+			c.Err = r.notPublished([]string{name}, view.Access().Published())
 		}
 		if fault != nil && c.State == ContactCurrent {
 			c.State = ContactSyncing
 		}
 		c.WasCurrent = c.State == ContactCurrent || (old.of(name).WasCurrent && !c.Empty)
 		for _, id := range result.Missing {
-			c.Missing = append(c.Missing, cmp.Or(h.NameOf(id), PeerOf(id).String()))
+			c.Missing = append(c.Missing, cmp.Or(view.NameOf(id), PeerOf(id).String()))
 		}
 		slices.Sort(c.Missing)
 		list.topics[name] = c

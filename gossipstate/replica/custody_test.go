@@ -209,7 +209,7 @@ func TestTakeOverLeavesOutForgedCopiesAfterARestart(t *testing.T) {
 		keeper.inLoop(t, func(l *loop) {
 			tt := l.topics["main"]
 			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(origin.Source{}), tt.State.Get("genuine").Entry
-			_, err := l.Commit(tt.Topic, []gossipstate.Mutation{
+			_, err := l.holder.Commit(tt.Topic, []gossipstate.Mutation{
 				{Key: "altered", Value: []byte("forged"), Ext: ext, Clock: 1, Written: tt.State.Get("altered").Entry.Written},
 				{Key: "invented", Value: []byte("forged"), Ext: ext, Written: 1},
 				{Key: "genuine", Value: genuine.Value, Ext: ext, Clock: 2, Written: genuine.Written},

@@ -16,9 +16,9 @@ import (
 
 // runEngine carries out the engine's pending work.
 func (t *loop) runEngine(now time.Time) {
-	for t.Engine.Pending() {
-		ready := t.Engine.Ready(now)
-		t.Transitions(ready.Transitions)
+	for t.holder.Engine.Pending() {
+		ready := t.holder.Engine.Ready(now)
+		t.holder.Transitions(ready.Transitions)
 		for _, c := range ready.Counts {
 			t.r.counters.one(c.Name, c.Label)
 		}
@@ -29,17 +29,17 @@ func (t *loop) runEngine(now time.Time) {
 			t.tasks.spawn(func(ctx context.Context) { t.r.openBeats(ctx, PeerOf(owner)) })
 		}
 		wakeSenders(ready.Send)
-		t.r.startProbes(t.tasks, t.Holder, &ready)
+		t.r.startProbes(t.tasks, t.view, &ready)
 		if ready.Sign {
-			t.PublishAccusations(ready.Accusations, now)
+			t.holder.PublishAccusations(ready.Accusations, now)
 		}
 	}
 }
 
 // startProbes starts the dials of ready. Each reports its result to the engine.
-func (r *Replica) startProbes(tasks *tasks, h *holder.Holder, ready *membership.Ready) {
+func (r *Replica) startProbes(tasks *tasks, view *holder.View, ready *membership.Ready) {
 	for _, s := range ready.FindPort {
-		b, signed := beatsOf(s), signedAddrs(h, s.Peer.Owner)
+		b, signed := beatsOf(s), signedAddrs(view, s.Peer.Owner)
 		tasks.spawn(func(ctx context.Context) {
 			if port := r.prober.ListenAddr(ctx, b.link.peer, r.prober.Dialable(b.link.peer, signed)); port != nil {
 				r.do(ctx, func(*loop) { b.port, b.PortKnown = port, true })
@@ -50,19 +50,19 @@ func (r *Replica) startProbes(tasks *tasks, h *holder.Holder, ready *membership.
 		port := beatsOf(s).port
 		tasks.spawn(func(ctx context.Context) {
 			if r.prober.Refuses(ctx, port) {
-				r.do(ctx, func(t *loop) { t.Transitions(t.Engine.PortRefused(s, time.Now())) })
+				r.do(ctx, func(t *loop) { t.holder.Transitions(t.holder.Engine.PortRefused(s, time.Now())) })
 			}
 		})
 	}
 	for _, d := range ready.Dial {
-		p, signed := PeerOf(d.Owner), signedAddrs(h, d.Owner)
+		p, signed := PeerOf(d.Owner), signedAddrs(view, d.Owner)
 		var port multiaddr.Multiaddr
 		if d.Stream != nil {
 			port = beatsOf(d.Stream).port
 		}
 		tasks.spawn(func(ctx context.Context) {
 			answer := r.prober.Reach(ctx, p, r.prober.Dialable(p, signed), port)
-			r.do(ctx, func(t *loop) { t.Engine.Dialled(d.Owner, answer, time.Now()) })
+			r.do(ctx, func(t *loop) { t.holder.Engine.Dialled(d.Owner, answer, time.Now()) })
 		})
 	}
 }
@@ -73,7 +73,7 @@ func (r *Replica) startProbes(tasks *tasks, h *holder.Holder, ready *membership.
 func (r *Replica) Probe(ctx context.Context, member peer.ID) error {
 	return r.do(ctx, func(t *loop) {
 		if l := t.links[member]; l != nil && l.beats != nil {
-			t.Engine.ProbePort(&l.beats.Stream, time.Now())
+			t.holder.Engine.ProbePort(&l.beats.Stream, time.Now())
 		}
 	})
 }

@@ -145,7 +145,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		stream := s.p.hello(s.n)
 		frames, own := 0, 0
 		var anchor uint32
-		s.n.inLoop(t, func(tb *loop) { anchor = tb.Me.Chain.Anchor().Name() })
+		s.n.inLoop(t, func(tb *loop) { anchor = tb.view.Me.Chain.Anchor().Name() })
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -172,7 +172,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		for range 100 {
 			s.n.inLoop(t, func(tb *loop) {
 				probe := &wire.BeatFrame{Probes: []wire.BeatProbe{{Owner: wire.ID{1}}}}
-				_, _, err := tb.Engine.Receive(&tb.links[s.p.host.ID()].beats.Stream, probe, time.Now())
+				_, _, err := tb.holder.Engine.Receive(&tb.links[s.p.host.ID()].beats.Stream, probe, time.Now())
 				require.NoError(t, err)
 			})
 			time.Sleep(50 * time.Millisecond)
@@ -237,16 +237,16 @@ func TestALateNeighbourIsProbedOnlyWhereItListened(t *testing.T) {
 	r.host.Peerstore().AddAddrs(other.ID(), []multiaddr.Multiaddr{bridge, other.Addrs()[0]}, time.Hour)
 	tb := idleLoop(t, r)
 	l := tb.link(other.ID())
-	tb.Me.Publish(time.Second)
+	tb.holder.Me.Publish(time.Second)
 	b := &beatLink{loop: tb, link: l, stream: stuckStream{}}
 	b.Stream, l.beats = membership.Stream{Peer: l.Peer, Link: b}, b
-	require.True(t, tb.Engine.Admit(&b.Stream, true, time.Now()))
-	r.startProbes(tb.tasks, tb.Holder, &membership.Ready{FindPort: []*membership.Stream{&b.Stream}})
+	require.True(t, tb.holder.Engine.Admit(&b.Stream, true, time.Now()))
+	r.startProbes(tb.tasks, tb.view, &membership.Ready{FindPort: []*membership.Stream{&b.Stream}})
 	(<-r.commands)(tb)
 	require.Equal(t, other.Addrs()[0], b.port)
 
 	require.NoError(t, other.Close())
-	tb.Engine.ProbePort(&b.Stream, time.Now())
+	tb.holder.Engine.ProbePort(&b.Stream, time.Now())
 	tb.runEngine(time.Now())
 	(<-r.commands)(tb)
 	tb.runEngine(time.Now())
@@ -300,28 +300,28 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		require.NoError(t, b.Describe(t.Context(), Description{Addrs: signed}), "it says where another is")
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Equal(t, far.host.Addrs(), signedAddrs(tb.Holder, far.self))
-			require.Nil(t, signedAddrs(tb.Holder, b.self), "that is not its to say")
-			require.Nil(t, signedAddrs(tb.Holder, a.self))
-			require.Equal(t, "far", tb.NameOf(far.self))
+			require.Equal(t, far.host.Addrs(), signedAddrs(tb.view, far.self))
+			require.Nil(t, signedAddrs(tb.view, b.self), "that is not its to say")
+			require.Nil(t, signedAddrs(tb.view, a.self))
+			require.Equal(t, "far", tb.view.NameOf(far.self))
 		})
 		a.host.Peerstore().ClearAddrs(far.host.ID())
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
 		reached := a.count(CountProbe, "reached")
 		a.inLoop(t, func(tb *loop) {
-			a.startProbes(tb.tasks, tb.Holder, &membership.Ready{Dial: []membership.Dial{{Owner: far.self}}})
+			a.startProbes(tb.tasks, tb.view, &membership.Ready{Dial: []membership.Dial{{Owner: far.self}}})
 		})
 		within(t, time.Second, "the dial reaches it", func() bool { return a.count(CountProbe, "reached") == reached+1 })
 
 		far.inLoop(t, func(tb *loop) { // commit directly, because Describe rejects these values
 			long := []gossipstate.Mutation{{Key: holder.KeyName, Value: make([]byte, holder.MaxFieldSize(holder.KeyName)+1)}, {Key: holder.KeyAddrs, Value: make([]byte, holder.MaxFieldSize(holder.KeyAddrs)+1)}}
-			_, err := tb.Commit(tb.Members(), long, time.Now())
+			_, err := tb.holder.Commit(tb.view.Members(), long, time.Now())
 			require.NoError(t, err)
 		})
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Nil(t, signedAddrs(tb.Holder, far.self), "nobody has to read so much")
-			require.Empty(t, tb.NameOf(far.self))
+			require.Nil(t, signedAddrs(tb.view, far.self), "nobody has to read so much")
+			require.Empty(t, tb.view.NameOf(far.self))
 		})
 	})
 }

@@ -134,7 +134,7 @@ func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
 
 // slept returns how many pauses of its own process the node has noticed.
 func (n *node) slept(t *testing.T) (slept uint64) {
-	n.inLoop(t, func(tb *loop) { slept = tb.Live.Counters().Slept })
+	n.inLoop(t, func(tb *loop) { slept = tb.view.Live.Counters().Slept })
 	return slept
 }
 
@@ -202,13 +202,13 @@ func (p *rawPeer) lie(t *testing.T, source, n *node, liars []*rawPeer) {
 	t.Helper()
 	var list []liveness.Accusation
 	source.inLoop(t, func(tb *loop) {
-		for _, m := range tb.Live.Members(time.Now()) {
+		for _, m := range tb.view.Live.Members(time.Now()) {
 			if slices.ContainsFunc(liars, func(liar *rawPeer) bool { return liar.id == m.Owner }) {
 				continue
 			}
 			a := liveness.Accusation{Owner: m.Owner, Refused: true}
-			a.Last, _ = tb.Live.Proof(m.Owner)
-			if b, ok := tb.Live.NewestBeat(m.Owner); ok {
+			a.Last, _ = tb.view.Live.Proof(m.Owner)
+			if b, ok := tb.view.Live.NewestBeat(m.Owner); ok {
 				a.Preimage = b.Preimage
 			}
 			list = append(list, a)
@@ -266,7 +266,7 @@ func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 		require.NotZero(t, suspected, "the lies were heard")
 		require.NotZero(t, reached, "and looked into")
 		ignored := uint64(0)
-		nodes[5].inLoop(t, func(tb *loop) { ignored = tb.Live.Counters().AccusersIgnored })
+		nodes[5].inLoop(t, func(tb *loop) { ignored = tb.view.Live.Counters().AccusersIgnored })
 		require.NotZero(t, ignored)
 		require.Equal(t, ignored, nodes[5].count(CountAccusation, "accuser_ignored"))
 		require.NotZero(t, nodes[5].count(CountAccusation, "early"))

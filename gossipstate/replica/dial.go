@@ -34,7 +34,7 @@ func dialRule(h host.Host, cfg *Config) *addrrank.Rule {
 // dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore.
 func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 	p := PeerOf(owner)
-	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, signedAddrs(t.Holder, owner)), peerstore.TempAddrTTL)
+	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, signedAddrs(t.view, owner)), peerstore.TempAddrTTL)
 	return p
 }
 
@@ -73,8 +73,8 @@ func (r *Replica) hangUp(p peer.ID) {
 }
 
 // signedAddrs returns the addresses in owner's signed peer record, or nil if it has published no valid one.
-func signedAddrs(h *holder.Holder, owner gossipstate.ID) []multiaddr.Multiaddr {
-	return verifiedAddrs(owner, h.Described(owner, holder.KeyAddrs))
+func signedAddrs(view *holder.View, owner gossipstate.ID) []multiaddr.Multiaddr {
+	return verifiedAddrs(owner, view.Described(owner, holder.KeyAddrs))
 }
 
 // verifiedAddrs returns the addresses in envelope, or nil if it is not a valid peer record of owner.

@@ -96,7 +96,7 @@ func (d *digestRouter) askPeers(ctx context.Context, member gossipstate.ID, q di
 	var peers []peer.ID
 	if err := d.r.do(ctx, func(t *loop) {
 		for _, l := range t.links {
-			if l.Owner != member && t.Live.Status(l.Owner) == liveness.Alive && !t.Access().ReadOnly(l.Owner) {
+			if l.Owner != member && t.view.Live.Status(l.Owner) == liveness.Alive && !t.view.Access().ReadOnly(l.Owner) {
 				peers = append(peers, l.peer)
 			}
 		}
@@ -193,7 +193,7 @@ func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error
 	var delay time.Duration
 	if err := from.do(ctx, func(t *loop) {
 		l := t.links[from.peer]
-		if allowed = l != nil && t.IsMember(l.Owner) && l.forwards.Tokens() > -forwardRate; allowed {
+		if allowed = l != nil && t.view.IsMember(l.Owner) && l.forwards.Tokens() > -forwardRate; allowed {
 			delay = l.forwards.Reserve().Delay()
 		}
 	}); err != nil || !allowed {
@@ -215,7 +215,7 @@ func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error
 	if err != nil {
 		return err
 	}
-	if err := from.do(ctx, func(t *loop) { allowed = t.IsMember(member) }); err != nil || !allowed || !d.r.isConnected(PeerOf(member)) {
+	if err := from.do(ctx, func(t *loop) { allowed = t.view.IsMember(member) }); err != nil || !allowed || !d.r.isConnected(PeerOf(member)) {
 		return errRefused
 	}
 	switch a := d.direct.ask(ctx, member, q); {

@@ -94,7 +94,7 @@ func newDigestStreams(r *Replica) *digestStreams {
 func (d *digestStreams) ask(ctx context.Context, member gossipstate.ID, q digestQuery) digestAnswer {
 	var tasks *tasks
 	var held topiclist.Holding
-	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.Lists.Holding(member, q.topic) }); err != nil {
+	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.view.Lists.Holding(member, q.topic) }); err != nil {
 		return digestAnswer{err: err}
 	}
 	if held == topiclist.Lacks {
@@ -269,7 +269,7 @@ func (b digestBatch) send(ctx context.Context, r *Replica, member gossipstate.ID
 // peer publishes no list, a sync shows its topics.
 func (r *Replica) checkHolds(ctx context.Context, member gossipstate.ID, topic string) error {
 	var held topiclist.Holding
-	read := func(t *loop) { held = t.Lists.Holding(member, topic) }
+	read := func(t *loop) { held = t.view.Lists.Holding(member, topic) }
 	err := r.do(ctx, read)
 	if err == nil && held == topiclist.MayHold && r.hasTopic(topic) {
 		_, _ = r.syncWith(ctx, PeerOf(member)) // only its hello matters

@@ -37,7 +37,7 @@ func TestASlowDiskMakesNoNodeSuspectAnother(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), 15*time.Second, "not acknowledged before it is stored")
 		slow.slowDisk(t, 0)
 		within(t, 10*time.Second, "all have the key", func() bool { return c.equal(nodes...) })
-		slow.inLoop(t, func(tb *loop) { require.NotZero(t, tb.Live.Counters().Slept, "it knows that it could not listen") })
+		slow.inLoop(t, func(tb *loop) { require.NotZero(t, tb.view.Live.Counters().Slept, "it knows that it could not listen") })
 		time.Sleep(20 * time.Second)
 		for _, n := range nodes {
 			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountTransition, "dead"))
@@ -73,9 +73,9 @@ func TestBeatsUseTheOldChainWhileANewOneIsStored(t *testing.T) {
 		slow := nodes[0]
 		slow.slowDisk(t, 15*time.Second)
 		slow.inLoop(t, func(tb *loop) {
-			old := tb.Me.Chain.Anchor()
-			tb.RenewBeats(time.Now())
-			require.NotEqual(t, old, tb.Me.Signed.Chain.Anchor())
+			old := tb.view.Me.Chain.Anchor()
+			tb.holder.RenewBeats(time.Now())
+			require.NotEqual(t, old, tb.view.Me.Signed.Chain.Anchor())
 		})
 		slow.slowDisk(t, 0)
 		time.Sleep(20 * time.Second)

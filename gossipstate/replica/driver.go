@@ -92,10 +92,10 @@ func (d driver) Log(level holder.Level, message string, args ...any) {
 func (d driver) Notify(topic *holder.Topic, events []gossipstate.Event, cause holder.Cause) {
 	tt := d.t.topics[topic.Name]
 	if cause != holder.CauseEvicted {
-		tt.notify(events, Cause(cause), d.t.Access())
+		tt.notify(events, Cause(cause), d.t.view.Access())
 		return
 	}
-	tt.notify(events, CauseForgotten, d.t.Access())
+	tt.notify(events, CauseForgotten, d.t.view.Access())
 	tt.recent = recent{} // it would keep the dropped state in memory; a watcher that resumes gets a snapshot
 }
 
@@ -105,7 +105,7 @@ var overrideMessages = map[lifetime.Reason]string{
 
 func (d driver) Decided(ready *lifetime.Ready, now time.Time) {
 	t := d.t
-	if len(ready.Sync) > 0 && t.Reads() {
+	if len(ready.Sync) > 0 && t.view.Reads() {
 		t.r.readFeedsSoon()
 	}
 	for _, c := range ready.Lapsed {
@@ -120,7 +120,7 @@ func (d driver) Decided(ready *lifetime.Ready, now time.Time) {
 
 func (d driver) Transition(tr *liveness.Transition) {
 	t := d.t
-	out := transitionOf(t.Holder, tr)
+	out := transitionOf(t.view, tr)
 	t.r.counters.one(CountTransition, out.To)
 	t.r.log.Debug("member "+out.To, "peer", out.ID, "name", out.Name, "from", out.From, "phi", out.Phi, "accusers", out.Accusers,
 		"timeout", out.Timeout, "refuter", out.Refuter, "reason", out.Reason)
@@ -128,7 +128,7 @@ func (d driver) Transition(tr *liveness.Transition) {
 }
 
 func (d driver) AccessChanged(old *gossipstate.Access) {
-	t, list := d.t, d.t.Access()
+	t, list := d.t, d.t.view.Access()
 	t.r.gate.set(list)
 	t.updateReading()
 	if old == nil || t.tasks == nil {
@@ -145,8 +145,8 @@ func (d driver) AccessChanged(old *gossipstate.Access) {
 			t.exchangeAsGuest(p, true) // the peer may bring a later list that admits it again
 		}
 	}
-	if !t.Reads() {
-		t.r.dialNewMembers(t.tasks, t.GrantedSince(old))
+	if !t.view.Reads() {
+		t.r.dialNewMembers(t.tasks, t.view.GrantedSince(old))
 	}
 }
 
@@ -166,10 +166,10 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now tim
 	switch t := d.t; {
 	case t.r.follows:
 		fault = t.followerFault(now)
-	case t.IsRefused() && t.wantsFeed():
+	case t.view.IsRefused() && t.wantsFeed():
 		fault = t.notAdmitted()
 	}
-	d.t.r.publishContacts(d.t.Holder, fault, d.t.wantsFeed())
+	d.t.r.publishContacts(d.t.view, fault, d.t.wantsFeed())
 	d.t.r.clock.compare(neighbours, alone)
 }
 
@@ -177,7 +177,7 @@ func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 	r, p := d.t.r, d.t.peerOf(from)
 	d.t.tasks.spawn(func(ctx context.Context) {
 		result, _ := r.pull(ctx, p, tt.Name, want)
-		r.do(ctx, func(t *loop) { t.FetchedOwn(tt, from, result, time.Now()) })
+		r.do(ctx, func(t *loop) { t.holder.FetchedOwn(tt, from, result, time.Now()) })
 	})
 }
 

@@ -232,10 +232,10 @@ func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 		var newest wire.Beat
 		answers := map[uint32][]wire.SyncUpdate{} // by the beat that was wanted
 		a.inLoop(t, func(tb *loop) {
-			newest, _ = tb.Live.NewestBeat(gone.self)
+			newest, _ = tb.view.Live.NewestBeat(gone.self)
 			for _, beat := range []uint32{0, newest.Index, newest.Index + 1} {
 				want := wire.Want{Owner: gone.self, Generation: held.Generation, Version: held.Version, Beat: beat}
-				answers[beat], _ = tb.NewSync(wire.ID{}).Answers(wire.Members, []wire.Want{want}, wire.MaxFrame, false)
+				answers[beat], _ = tb.holder.NewSync(wire.ID{}).Answers(wire.Members, []wire.Want{want}, wire.MaxFrame, false)
 			}
 		})
 		require.Empty(t, answers[0])

@@ -34,7 +34,7 @@ func (n *node) take(t *testing.T, topic string, u wire.Update) (outcome gossipst
 	v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
 	require.NoError(t, err)
 	n.inLoop(t, func(tb *loop) {
-		outcome, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync}, time.Now())
+		outcome, _, err = tb.holder.Receive(tb.view.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync}, time.Now())
 	})
 	return outcome, err
 }
@@ -113,7 +113,7 @@ func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 		}
 		v, err := wire.Verify(wire.Domain{Network: "test", Topic: "main"}, smaller.update("main"))
 		require.NoError(t, err)
-		n.inLoop(t, func(tb *loop) { tb.ReceiveRumor(tb.Topic("main"), &v, n.self, time.Now()) })
+		n.inLoop(t, func(tb *loop) { tb.holder.ReceiveRumor(tb.view.Topic("main"), &v, n.self, time.Now()) })
 		require.True(t, n.equivocated(t, larger.id))
 		want, _, _ := larger.states["main"].Digest(larger.id)
 		require.Equal(t, want, n.digest(t, "main", larger.id))

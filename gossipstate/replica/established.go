@@ -25,12 +25,12 @@ type ownerSnapshot struct {
 	full        bool                    // no new owner would be admitted
 }
 
-func newOwnerSnapshot(h *holder.Holder, a *policy.Admission, full bool, now time.Time) *ownerSnapshot {
+func newOwnerSnapshot(view *holder.View, a *policy.Admission, full bool, now time.Time) *ownerSnapshot {
 	s := &ownerSnapshot{established: map[gossipstate.ID]bool{}, full: full}
-	for _, item := range h.Members().State.Items() {
-		s.established[item.Owner] = a.Trusted || a.Established(h.Live.Lived(item.Owner), now)
+	for _, item := range view.Members().State.Items() {
+		s.established[item.Owner] = a.Trusted || a.Established(view.Live.Lived(item.Owner), now)
 	}
-	s.established[h.Self] = true
+	s.established[view.Self] = true
 	return s
 }
 

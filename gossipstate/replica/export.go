@@ -180,11 +180,11 @@ func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []copyK
 		}
 		all := o.Prefix == "" && (o.Topic == "" || o.Topic == wire.Members)
 		var members []copyKey
-		for _, item := range t.Members().State.Items() {
+		for _, item := range t.view.Members().State.Items() {
 			key := copyKey{wire.Members, item.Owner}
 			switch {
 			case !all && !needed[item.Owner]:
-			case t.IsAuthority(item.Owner):
+			case t.view.IsAuthority(item.Owner):
 				list = append(list, key)
 			default:
 				members = append(members, key)
@@ -210,7 +210,7 @@ func (r *Replica) snapshot(ctx context.Context, key copyKey) (s *Snapshot, err e
 	var age time.Duration
 	if err := r.do(ctx, func(t *loop) {
 		updates = t.topics[key.topic].State.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-overhead)
-		age = t.Age(key.owner)
+		age = t.view.Age(key.owner)
 	}); err != nil || len(updates) == 0 {
 		return nil, err
 	}

@@ -109,8 +109,8 @@ func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
 		}
 		again.faults.batchDelay.Store(int64(3 * time.Second))
 		again.inLoop(t, func(tb *loop) { // a batch that has nothing of the import is in progress
-			tb.Disk.Rewrite("main", gossipstate.ID{1})
-			tb.Disk.FlushNow(time.Now())
+			tb.holder.Disk.Rewrite("main", gossipstate.ID{1})
+			tb.holder.Disk.FlushNow(time.Now())
 		})
 		im := again.Import(false)
 		for _, s := range backup {

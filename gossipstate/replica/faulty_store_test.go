@@ -54,6 +54,6 @@ func (n *node) slowDisk(t *testing.T, d time.Duration) {
 func (n *node) failWrite(tb *loop, fault error, at time.Time) {
 	n.faults.ownFault.Store(&fault)
 	defer n.faults.ownFault.Store(nil)
-	tb.Disk.Rewrite(wire.Members, n.self)
-	require.ErrorIs(n.t, tb.Disk.StoreChangedOwn(at), fault)
+	tb.holder.Disk.Rewrite(wire.Members, n.self)
+	require.ErrorIs(n.t, tb.holder.Disk.StoreChangedOwn(at), fault)
 }

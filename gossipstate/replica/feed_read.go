@@ -61,7 +61,7 @@ func (r *Replica) readFeeds(ctx context.Context) {
 			interval = min(2*interval, r.cfg.AntiEntropy)
 		}
 		mayRead := false
-		if r.do(ctx, func(t *loop) { mayRead = t.MayRead() }) != nil || !mayRead {
+		if r.do(ctx, func(t *loop) { mayRead = t.view.MayRead() }) != nil || !mayRead {
 			return
 		}
 		sources := slices.DeleteFunc(r.bare.Network().Conns(), func(c network.Conn) bool { return !r.offersFeed(c) })
@@ -105,7 +105,7 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 	}
 	id, _ := linkID(p) // no list names the zero ID
 	if err := r.do(ctx, func(t *loop) {
-		s.Sync, t.feed.fetching = t.NewSync(id), true
+		s.Sync, t.feed.fetching = t.holder.NewSync(id), true
 		t.redial.endOutage(time.Now())
 	}); err != nil {
 		return g, err
@@ -118,18 +118,18 @@ func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	t.feed.fetching = false
 	if err != nil || g.Status != session.StatusReader || !t.r.isConnected(p) {
 		t.r.log.Debug("cannot read the published topics", "peer", p, "status", g.Status, "error", err)
-		t.LoseSource(id)
+		t.holder.LoseSource(id)
 	}
-	if g.Status == session.StatusRefused && t.MayRead() {
+	if g.Status == session.StatusRefused && t.view.MayRead() {
 		invalid := func(name string) bool { return wire.CheckName("", name) != nil }
 		t.feed.published = slices.DeleteFunc(g.Topics[:min(len(g.Topics), wire.MaxTopics)], invalid)
-		t.RefusedBy(id, nil)
+		t.holder.RefusedBy(id, nil)
 	}
 	if g.Status == session.StatusReader || g.Status == session.StatusFull {
 		t.rememberNode(p)
 		t.rememberReferrals(g.Peers)
 	}
-	if t.HasRead() {
+	if t.view.HasRead() {
 		t.noteFirstSync()
 	}
 	if err != nil && !t.r.isConnected(p) {
@@ -158,12 +158,12 @@ func (t *loop) rememberReferrals(texts []string) {
 // asksFeedOf reports whether the feed stream decides if p serves this node. p then refuses the streams of members, and
 // that says nothing about the published topics.
 func (t *loop) asksFeedOf(p peer.ID) bool {
-	return t.MayRead() && t.r.speaks(p, t.r.feedProtocol())
+	return t.view.MayRead() && t.r.speaks(p, t.r.feedProtocol())
 }
 
 // wantsFeed reports whether the advice for a reader applies to this node, and not that for a member.
 func (t *loop) wantsFeed() bool {
-	return t.Reads() || (t.MayRead() && (t.r.cfg.Reader || len(t.feed.published) > 0))
+	return t.view.Reads() || (t.view.MayRead() && (t.r.cfg.Reader || len(t.feed.published) > 0))
 }
 
 // notPublished returns the error of a reader that wants topics, of which none is published.
@@ -180,9 +180,9 @@ func (r *Replica) notPublished(topics, published []string) error {
 func (t *loop) updateReading() {
 	r := t.r
 	switch {
-	case t.Reads() == r.IsReader():
+	case t.view.Reads() == r.IsReader():
 		return
-	case t.Reads():
+	case t.view.Reads():
 		r.gate.reading.Store(r)
 	default:
 		r.gate.reading.Store(nil)

@@ -48,12 +48,12 @@ func (t *loop) updateServing() {
 	if r.gate == nil || r.follows {
 		return
 	}
-	publishes := !t.Reads() && t.Admitted() && len(t.Access().Published()) > 0
+	publishes := !t.view.Reads() && t.view.Admitted() && len(t.view.Access().Published()) > 0
 	switch serving := r.gate.server() != nil; {
 	case publishes && !serving:
 		r.gate.serving.Store(r)
 		r.bare.SetStreamHandler(r.feedProtocol(), t.tasks.handler(r.serveFeed))
-		r.gate.set(t.Access()) // announces the published topics, and wakes the streams that wait for the gate
+		r.gate.set(t.view.Access()) // announces the published topics, and wakes the streams that wait for the gate
 	case !publishes && serving:
 		for _, c := range r.stopServing() {
 			t.tasks.spawn(func(context.Context) { r.disconnect(c.RemotePeer(), "unpublished", c) })
@@ -151,7 +151,7 @@ func (r *Replica) answerRequest(ctx context.Context, f *session.Framer, request 
 		return err
 	}
 	var answer []*wire.SyncFrame
-	stopped := r.doForReader(ctx, func(t *loop) { answer, err = t.AnswerReader(request, time.Now()) })
+	stopped := r.doForReader(ctx, func(t *loop) { answer, err = t.holder.AnswerReader(request, time.Now()) })
 	for _, frame := range answer {
 		if err := r.writeFeed(ctx, f, wire.MarshalSyncFrame(frame)); err != nil {
 			return err
@@ -209,8 +209,8 @@ func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHel
 // referrals returns some other live holders of topic. The choice lasts until the next maintenance.
 func (t *loop) referrals(topic string) []peer.AddrInfo {
 	if t.referred[topic] == nil {
-		for _, id := range holder.Sample(t.rng, t.LiveHolders(topic, time.Now()), maxReferred) {
-			t.referred[topic] = append(t.referred[topic], peer.AddrInfo{ID: PeerOf(id), Addrs: signedAddrs(t.Holder, id)})
+		for _, id := range holder.Sample(t.rng, t.view.LiveHolders(topic, time.Now()), maxReferred) {
+			t.referred[topic] = append(t.referred[topic], peer.AddrInfo{ID: PeerOf(id), Addrs: signedAddrs(t.view, id)})
 		}
 	}
 	return t.referred[topic]

@@ -91,7 +91,7 @@ func (n *node) comesToShow(key, value string) {
 // force commits a write without the checks of its own node.
 func (n *node) force(topic string, m gossipstate.Mutation) {
 	var err error
-	n.inLoop(n.t, func(l *loop) { _, err = l.Commit(l.Topic(topic), []gossipstate.Mutation{m}, time.Now()) })
+	n.inLoop(n.t, func(l *loop) { _, err = l.holder.Commit(l.view.Topic(topic), []gossipstate.Mutation{m}, time.Now()) })
 	require.NoError(n.t, err)
 }
 
@@ -219,7 +219,7 @@ func TestFeedReaderKeepsTheKeysOfARetiredWriter(t *testing.T) {
 		})
 		within(t, time.Minute, "the reader has the adopted copy", func() (adopted bool) {
 			require.Equal(t, "1", reader.get(t, "coffee"))
-			reader.inLoop(t, func(l *loop) { adopted = l.Topic("main").State.Get("coffee").Owner != writer.self })
+			reader.inLoop(t, func(l *loop) { adopted = l.view.Topic("main").State.Get("coffee").Owner != writer.self })
 			return adopted && !reader.gate.Admits(writer.host.ID())
 		})
 	})
@@ -320,7 +320,7 @@ func tryEverything(t *testing.T, f *feedNet) {
 	require.Empty(t, try(m.accessProtocol(), wants(wire.Members, f.authority.self)))
 	require.Contains(t, try(m.feedProtocol(), hello, wants(wire.Members, f.authority.self)), "access/retired/someone")
 	var own wire.Update
-	reader.inLoop(t, func(l *loop) { own, _ = l.Topic("main").State.Rumor(reader.self, 0) })
+	reader.inLoop(t, func(l *loop) { own, _ = l.view.Topic("main").State.Rumor(reader.self, 0) })
 	for _, topic := range []string{wire.Members, "main", "classified"} {
 		for _, request := range []wire.SyncFrame{
 			wants(topic, f.authority.self), wants(topic, m.self),
@@ -345,12 +345,12 @@ func tryEverything(t *testing.T, f *feedNet) {
 		require.Zero(t, n.digest(t, wire.Members, reader.self))
 		var relied bool
 		n.inLoop(t, func(l *loop) {
-			relied = l.links[reader.host.ID()] != nil || slices.Contains(l.Confirmers("main", time.Now()), reader.self)
+			relied = l.links[reader.host.ID()] != nil || slices.Contains(l.view.Confirmers("main", time.Now()), reader.self)
 		})
 		require.False(t, relied)
 	}
 	var tags []byte
-	reader.inLoop(t, func(l *loop) { tags = l.Described(f.authority.self, holder.KeyTags) })
+	reader.inLoop(t, func(l *loop) { tags = l.view.Described(f.authority.self, holder.KeyTags) })
 	require.Empty(t, tags)
 }
 

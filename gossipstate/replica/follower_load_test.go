@@ -48,7 +48,7 @@ func TestAFollowerHoldsTheNodesStateAfterMixedWritesAndARestart(t *testing.T) {
 		}
 		// A stale node holds the same copies as its peers, but shows its pinned values until a review.
 		isStale := func(n *node) (stale bool) {
-			n.inLoop(t, func(l *loop) { stale = l.Life.Stale("main") })
+			n.inLoop(t, func(l *loop) { stale = l.view.Life.Stale("main") })
 			return stale
 		}
 		within(t, 2*time.Minute, "all agree", func() bool {

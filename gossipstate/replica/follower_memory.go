@@ -18,7 +18,7 @@ func (r *Replica) memoryFull() error {
 // updateExceeded closes or replaces t.exceeded.
 func (t *loop) updateExceeded() {
 	switch closed := t.r.checkExceeded(t.exceeded) != nil; {
-	case closed == t.Memory.Exceeded():
+	case closed == t.view.Memory.Exceeded():
 	case closed:
 		t.exceeded = make(chan struct{})
 	default:

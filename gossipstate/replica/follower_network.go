@@ -45,7 +45,7 @@ func (w *wrongNetwork) note(h host.Host, p peer.ID, own string, now time.Time) {
 
 // networkError returns an ErrWrongNetwork or nil. The application has Config.FirstSync to connect to the right node too.
 func (t *loop) networkError(now time.Time) error {
-	if t.redial.metNode || t.Syncs.Succeeded() || now.Sub(t.foreign.met) < t.r.cfg.FirstSync {
+	if t.redial.metNode || t.holder.Syncs.Succeeded() || now.Sub(t.foreign.met) < t.r.cfg.FirstSync {
 		return nil
 	}
 	return t.foreign.err

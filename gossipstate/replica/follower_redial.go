@@ -118,7 +118,7 @@ func (t *loop) loadKnown() {
 	}
 	t.rng.Shuffle(len(d.known), func(i, j int) { d.known[i], d.known[j] = d.known[j], d.known[i] }) // spreads the load
 	var nodes []peer.AddrInfo
-	if d.stored, _ = t.Disk.Record(knownRecord); json.Unmarshal(d.stored, &nodes) != nil {
+	if d.stored, _ = t.view.Disk.Record(knownRecord); json.Unmarshal(d.stored, &nodes) != nil {
 		return // a damaged record is treated like a missing one
 	}
 	for _, node := range nodes {
@@ -138,7 +138,7 @@ func (t *loop) saveKnown() {
 		}
 	}
 	record, err := json.Marshal(nodes)
-	if err == nil && !bytes.Equal(record, t.redial.stored) && t.Disk.SetRecord(knownRecord, record) == nil {
+	if err == nil && !bytes.Equal(record, t.redial.stored) && t.holder.Disk.SetRecord(knownRecord, record) == nil {
 		t.redial.stored = record
 	}
 }
@@ -159,7 +159,7 @@ func (t *loop) rememberNode(p peer.ID) {
 
 // redials reports whether this node looks for a member to follow by itself.
 func (t *loop) redials() bool {
-	return t.r.follows || (t.MayRead() && len(t.redial.known) > 0)
+	return t.r.follows || (t.view.MayRead() && len(t.redial.known) > 0)
 }
 
 // maintainConnection dials other members while the connected ones cannot make a topic current.
@@ -169,7 +169,7 @@ func (t *loop) maintainConnection(now time.Time) {
 		d.endOutage(now) // a reader may have become a member
 		return
 	}
-	unserved := t.CheckSources(now)
+	unserved := t.holder.CheckSources(now)
 	if len(unserved) == 0 || t.feed.fetching {
 		d.endOutage(now)
 		t.saveKnown()
@@ -223,16 +223,16 @@ func (t *loop) redialAtOnce() {
 
 // guessMember dials a holder of topic at the addresses that it has published.
 func (t *loop) guessMember(topic string) {
-	if t.IsRefused() {
+	if t.view.IsRefused() {
 		return // all members have the same list
 	}
-	members := t.Members().State
+	members := t.view.Members().State
 	holders := slices.DeleteFunc(slices.Clone(members.Items()), func(m wire.Item) bool {
 		if d, _, _ := members.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
 			return true
 		}
 		p := PeerOf(m.Owner)
-		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.Lists.Lacks(m.Owner, topic)
+		return t.r.isConnected(p) || t.redial.guesses.find(p) != nil || t.view.Lists.Lacks(m.Owner, topic)
 	})
 	for _, member := range holder.Sample(t.rng, holders, maxGuesses/2) {
 		if p := t.dialTarget(member.Owner); t.redial.known.find(p) == nil { // otherwise its dialer now has these addresses too

@@ -39,7 +39,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 			}
 			require.Zero(t, n.digest(t, "members", follower.self))
 			n.inLoop(t, func(tb *loop) {
-				require.Zero(t, tb.Peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
+				require.Zero(t, tb.view.Peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
 			})
 		}
 		require.Zero(t, follower.count(CountPublish, "ok"))
@@ -76,7 +76,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 			for _, topic := range []string{"members", "main"} {
 				v, err := wire.Verify(tb.topics[topic].Domain, p.update(topic))
 				require.NoError(t, err)
-				_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
+				_, _, err = tb.holder.Receive(tb.view.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
 				require.NoError(t, err)
 			}
 		})
@@ -84,9 +84,9 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		require.Equal(t, "soon", follower.get(t, "gone"))
 		p.write(t, "members")
 		follower.inLoop(t, func(tb *loop) {
-			v, err := wire.Verify(tb.Members().Domain, p.update("members"))
+			v, err := wire.Verify(tb.view.Members().Domain, p.update("members"))
 			require.NoError(t, err)
-			_, _, err = tb.Receive(tb.Members(), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
+			_, _, err = tb.holder.Receive(tb.view.Members(), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
 			require.NoError(t, err)
 		})
 		time.Sleep(forgetAfter - 2*time.Minute)
@@ -117,7 +117,7 @@ func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
 		near, far, follower := c.start(slowly), c.start(slowly), c.start(asFollower())
 		c.line(follower, near, far)
 		heard := func() (at time.Time) {
-			follower.inLoop(t, func(tb *loop) { at = tb.Live.Heard(far.self) })
+			follower.inLoop(t, func(tb *loop) { at = tb.view.Live.Heard(far.self) })
 			return at
 		}
 		time.Sleep(holder.BeatPollEvery / 2)

@@ -29,8 +29,8 @@ type Unadopted struct {
 // Unadopted summarizes the keys that ListOptions.AtRisk lists, by topic and then member. It may be a few seconds out of date.
 func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 	err = r.do(ctx, func(t *loop) {
-		for _, tt := range t.UserTopics() {
-			counts := t.Life.Unadopted(tt.Name)
+		for _, tt := range t.view.UserTopics() {
+			counts := t.view.Life.Unadopted(tt.Name)
 			for _, owner := range slices.SortedFunc(maps.Keys(counts), gossipstate.ID.Compare) {
 				all = append(all, Unadopted{Topic: tt.Name, Member: PeerOf(owner), Keys: counts[owner], Retained: r.keepsKeys()})
 			}
@@ -43,7 +43,7 @@ func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 // They fetch the state afresh when they recover. Errors: ErrStopped and that of ctx.
 func (r *Replica) MembersBehind(ctx context.Context) (members []peer.ID, err error) {
 	err = r.do(ctx, func(t *loop) {
-		for _, id := range t.Life.Behind() {
+		for _, id := range t.view.Life.Behind() {
 			members = append(members, PeerOf(id))
 		}
 	})
@@ -94,7 +94,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	}
 	result := ForgetResult{Local: r.gate == nil}
 	stopped := r.do(ctx, func(t *loop) {
-		if _, err = t.forgettable(owner); err == nil && !result.Local && !t.Access().Authority(r.self) {
+		if _, err = t.forgettable(owner); err == nil && !result.Local && !t.view.Access().Authority(r.self) {
 			err = ErrNoAuthority
 		}
 	})
@@ -110,13 +110,13 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	}
 	var generation gossipstate.Generation
 	stopped = r.do(ctx, func(t *loop) {
-		if generation, err = t.forgettable(owner); err == nil && result.Local && t.IsMember(owner) {
+		if generation, err = t.forgettable(owner); err == nil && result.Local && t.view.IsMember(owner) {
 			if result.Changed = true; o.DryRun {
 				return
 			}
 			now := time.Now()
-			t.Life.Dismiss(owner, now)
-			t.TickLifetime(now) // publishes the release, before a peer's notice can bring the member back
+			t.holder.Life.Dismiss(owner, now)
+			t.holder.TickLifetime(now) // publishes the release, before a peer's notice can bring the member back
 		}
 	})
 	if err = errors.Join(stopped, err); err == nil && !result.Local {
@@ -137,12 +137,12 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 
 // forgettable returns the newest known generation of owner, or why it cannot be forgotten.
 func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error) {
-	d, _, held := t.Members().State.Digest(owner)
-	f, quarantined := t.Life.Quarantine().Get(owner)
-	switch status := t.Live.Status(owner); {
+	d, _, held := t.view.Members().State.Digest(owner)
+	f, quarantined := t.holder.Life.Quarantine().Get(owner)
+	switch status := t.view.Live.Status(owner); {
 	case owner == t.r.self || held && (status == liveness.Alive || status == liveness.Suspect):
 		return 0, ErrAlive
-	case !held && !quarantined && (t.Access() == nil || !t.Access().Forgotten(owner, 1)):
+	case !held && !quarantined && (t.view.Access() == nil || !t.view.Access().Forgotten(owner, 1)):
 		return 0, ErrNotFound
 	}
 	return max(d.Generation, f.Generation), nil

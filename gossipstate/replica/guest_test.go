@@ -154,7 +154,7 @@ func TestGuestsAreGrantedAndRevokedOnOneConnection(t *testing.T) {
 			requireChat(t, a, b, strings.Repeat("large ", 400_000))
 			require.NotEqual(t, "for members", guest.get(t, "rumor"))
 			guest.inLoop(t, func(l *loop) {
-				require.Zero(t, l.Peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Greeted }))
+				require.Zero(t, l.view.Peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Greeted }))
 			})
 
 			authority.grant(t, guest)

@@ -33,11 +33,11 @@ type Holder struct {
 // ErrStopped and that of ctx.
 func (r *Replica) Holders(ctx context.Context, topic string) (holders []Holder, err error) {
 	err = r.read(ctx, func(t *loop) {
-		v := t.Holder
-		for _, m := range t.Live.Members(time.Now()) {
+		v := t.view
+		for _, m := range t.view.Live.Members(time.Now()) {
 			if h := v.Lists.Holding(m.Owner, topic); h != topiclist.Lacks {
 				holders = append(holders, Holder{
-					ID: PeerOf(m.Owner), Name: t.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Assumed: h == topiclist.MayHold,
+					ID: PeerOf(m.Owner), Name: t.view.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Assumed: h == topiclist.MayHold,
 				})
 			}
 		}

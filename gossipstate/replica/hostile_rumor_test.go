@@ -184,7 +184,7 @@ func TestWhatHasComeAnotherWayIsNotPulled(t *testing.T) {
 		_, err := n.take(t, "main", a.update("main"))
 		require.NoError(t, err)
 		pulled := func() (all int) {
-			n.inLoop(t, func(tb *loop) { all = tb.Pulls().Len() })
+			n.inLoop(t, func(tb *loop) { all = tb.holder.Pulls().Len() })
 			return all
 		}
 		require.Equal(t, 1, pulled(), "members does not hold its owner")

@@ -58,7 +58,7 @@ func (s *siege) held(t *testing.T, topic string, owner gossipstate.ID) gossipsta
 	}
 	d.Version, d.Root, d.Bytes = 0, gossipstate.Root{}, 0
 	s.n.inLoop(t, func(tb *loop) {
-		if tb.Members().State.GetOwned(owner, liveness.SuspectsKey).Entry != nil {
+		if tb.view.Members().State.GetOwned(owner, liveness.SuspectsKey).Entry != nil {
 			d.Entries--
 		}
 	})
@@ -83,7 +83,9 @@ func (s *siege) withstood(t *testing.T) {
 	require.Equal(t, "alive", s.ally.status(t, s.n))
 	require.NoError(t, s.p.host.Close())
 	within(t, 5*time.Second, "nothing is left of the peer", func() (clean bool) {
-		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.Syncs.Served() == 0 && len(tb.links) == 1 })
+		s.n.inLoop(t, func(tb *loop) {
+			clean = tb.links[s.p.host.ID()] == nil && tb.view.Syncs.Served() == 0 && len(tb.links) == 1
+		})
 		return clean
 	})
 }
@@ -389,8 +391,8 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.Syncs.Served(), policy.MaxServedPeer+1)
-			require.Equal(t, 2, tb.Peers.Neighbours(nil))
+			require.LessOrEqual(t, tb.view.Syncs.Served(), policy.MaxServedPeer+1)
+			require.Equal(t, 2, tb.view.Peers.Neighbours(nil))
 		})
 		require.NotZero(t, s.n.count(CountSync, "refused"))
 		joiner := s.start(withoutRumors())
@@ -438,8 +440,8 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 		s.p.push(s.n, "members", updates...).send(&wire.SyncFrame{Done: true})
 		within(t, 10*time.Second, "all have come", func() bool { return s.n.count(CountDropped, "gap") >= announced })
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.Pulls().Len(), policy.MaxPulls)
-			require.LessOrEqual(t, tb.Pulls().Running(), policy.MaxSyncsStarted)
+			require.LessOrEqual(t, tb.holder.Pulls().Len(), policy.MaxPulls)
+			require.LessOrEqual(t, tb.holder.Pulls().Running(), policy.MaxSyncsStarted)
 		})
 		require.NotZero(t, s.n.count(CountPull, "refused"))
 		s.withstood(t)

@@ -53,7 +53,7 @@ func BenchmarkIntake(b *testing.B) {
 		require.NoError(b, err)
 		var outcome gossipstate.Outcome
 		require.NoError(b, r.do(b.Context(), func(t *loop) {
-			outcome, _, _ = t.Receive(t.Topic(m.topic), &v, holder.Arrival{From: u.Digest.Owner, Cause: holder.CauseSync, Heard: true}, time.Now())
+			outcome, _, _ = t.holder.Receive(t.view.Topic(m.topic), &v, holder.Arrival{From: u.Digest.Owner, Cause: holder.CauseSync, Heard: true}, time.Now())
 		}))
 		require.True(b, outcome == gossipstate.Applied)
 	}
@@ -82,9 +82,9 @@ func BenchmarkIntake(b *testing.B) {
 			take(m)
 			if n%(perSecond/batch) == 0 {
 				now = now.Add(time.Second)
-				require.NoError(b, r.do(b.Context(), func(t *loop) { t.nextMaintenance = now.Add(time.Hour); t.Disk.Flush(now) }))
+				require.NoError(b, r.do(b.Context(), func(t *loop) { t.nextMaintenance = now.Add(time.Hour); t.holder.Disk.Flush(now) }))
 				for writing := true; writing; time.Sleep(5 * time.Millisecond) {
-					require.NoError(b, r.do(b.Context(), func(t *loop) { writing = t.Disk.MayLack("main", wire.ID{}) }))
+					require.NoError(b, r.do(b.Context(), func(t *loop) { writing = t.view.Disk.MayLack("main", wire.ID{}) }))
 				}
 			}
 		}

@@ -87,7 +87,7 @@ func TestACutTransferResumes(t *testing.T) {
 				for _, topic := range []string{"members", "main"} {
 					v, err := wire.Verify(tb.topics[topic].Domain, a.update(topic))
 					require.NoError(t, err)
-					_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}}, time.Now())
+					_, _, err = tb.holder.Receive(tb.view.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}}, time.Now())
 					require.NoError(t, err)
 				}
 			})

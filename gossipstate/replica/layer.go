@@ -31,7 +31,7 @@ func (r *Replica) Generation(ctx context.Context) (g gossipstate.Generation, err
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err
 	}
-	err = r.do(ctx, func(t *loop) { g = t.Me.Generation })
+	err = r.do(ctx, func(t *loop) { g = t.view.Me.Generation })
 	return g, err
 }
 
@@ -60,7 +60,7 @@ func (r *Replica) HasAuthorities() bool { return r.gate != nil }
 // Admitted reports whether this node takes part in the network: its access list, if any, names it, and its peers do not refuse it. It is
 // cheaper than Access. Errors: ErrStopped and that of ctx.
 func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
-	err = r.read(ctx, func(t *loop) { admitted = t.Admitted() })
+	err = r.read(ctx, func(t *loop) { admitted = t.view.Admitted() })
 	return admitted, err
 }
 
@@ -101,7 +101,7 @@ func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
 func (t *Topic) FormerWork(ctx context.Context) (values []Value, err error) {
 	err = t.read(ctx, func(tb *loop, tt *topicState) {
 		for _, k := range tt.FormerWork() {
-			if _, returned := tt.State.Item(k.Owner); !returned || tb.Access().ReadOnly(k.Owner) {
+			if _, returned := tt.State.Item(k.Owner); !returned || tb.view.Access().ReadOnly(k.Owner) {
 				values = append(values, Value{Owner: PeerOf(k.Owner), Key: k.Key, Value: k.Value})
 			}
 		}
@@ -121,6 +121,6 @@ func (r *Replica) Announce(ctx context.Context, name, value string) (err error) 
 	if err := r.awaitReady(ctx); err != nil {
 		return err
 	}
-	stopped := r.do(ctx, func(t *loop) { err = t.Announce(AnnouncementPrefix+name, value, time.Now()) })
+	stopped := r.do(ctx, func(t *loop) { err = t.holder.Announce(AnnouncementPrefix+name, value, time.Now()) })
 	return cmp.Or(stopped, err)
 }

@@ -137,7 +137,7 @@ func TestLeavingTakesFiveSecondsAtMost(t *testing.T) {
 func (n *node) syncPeers(t *testing.T) (count int) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
-		for _, p := range tb.Peers {
+		for _, p := range tb.view.Peers {
 			if p.TakesSyncs {
 				count++
 			}

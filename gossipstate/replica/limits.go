@@ -24,10 +24,10 @@ func (r *Replica) domain(topic string) wire.Domain {
 // limits returns the largest state that this node accepts of one owner on a topic other than members.
 func (r *Replica) limits() wire.Limits { return r.domain("").Limits() }
 
-func limitingMembers(h *holder.Holder) (members []LimitingMember) {
-	_, limiting := h.NetworkLimits()
+func limitingMembers(view *holder.View) (members []LimitingMember) {
+	_, limiting := view.NetworkLimits()
 	for _, owner := range limiting {
-		members = append(members, LimitingMember{ID: PeerOf(owner), Name: h.NameOf(owner)})
+		members = append(members, LimitingMember{ID: PeerOf(owner), Name: view.NameOf(owner)})
 	}
 	return members
 }
@@ -73,7 +73,7 @@ func (r *Replica) explainQuota(ctx context.Context, err error) error {
 		return err
 	}
 	var members []LimitingMember
-	if r.do(ctx, func(t *loop) { members = limitingMembers(t.Holder) }) != nil || len(members) == 0 {
+	if r.do(ctx, func(t *loop) { members = limitingMembers(t.view) }) != nil || len(members) == 0 {
 		return err
 	}
 	return &LimitedError{Quota: over, Members: members}
@@ -83,8 +83,8 @@ func (r *Replica) explainQuota(ctx context.Context, err error) error {
 // Errors: ErrStopped and that of ctx.
 func (r *Replica) OlderMembers(ctx context.Context) (older []peer.ID, err error) {
 	err = r.do(ctx, func(t *loop) {
-		for _, m := range t.Members().State.Items() {
-			if !t.LifetimePeer(m.Owner).Settles {
+		for _, m := range t.view.Members().State.Items() {
+			if !t.view.LifetimePeer(m.Owner).Settles {
 				older = append(older, PeerOf(m.Owner))
 			}
 		}

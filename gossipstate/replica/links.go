@@ -36,7 +36,7 @@ type link struct {
 
 // peerOf is the inverse of linkID for a connected peer or an owner. It returns "" for the zero ID.
 func (t *loop) peerOf(id gossipstate.ID) peer.ID {
-	if l := t.links.of(t.Peers.Get(id)); l != nil {
+	if l := t.links.of(t.view.Peers.Get(id)); l != nil {
 		return l.peer
 	}
 	return peerOrNone(id)
@@ -87,7 +87,7 @@ func (t *loop) link(p peer.ID) *link {
 		}
 		var salt wire.Salt
 		rand.Read(salt[:])
-		l = &link{Link: t.AddLink(owner, salt), peer: p}
+		l = &link{Link: t.holder.AddLink(owner, salt), peer: p}
 		l.digestStreams, l.forwards = rate.NewLimiter(digestStreamRate, digestStreamBurst), rate.NewLimiter(forwardRate, forwardRate)
 		t.links[p] = l
 	}
@@ -96,7 +96,7 @@ func (t *loop) link(p peer.ID) *link {
 
 // randomLink returns a random link that takes syncs and satisfies ok, or nil.
 func (t *loop) randomLink(ok func(*link) bool) *link {
-	return t.links.of(t.Peers.Random(t.rng, func(p *policy.Peer) bool { return ok(t.links.of(p)) }))
+	return t.links.of(t.view.Peers.Random(t.rng, func(p *policy.Peer) bool { return ok(t.links.of(p)) }))
 }
 
 // subscribeHost subscribes to the host events that create and remove links.
@@ -144,16 +144,16 @@ func (t *loop) connected(p peer.ID) {
 		t.rememberNode(p)
 	case t.r.follows:
 		if l := t.links[p]; l != nil {
-			t.LoseSource(l.Owner)
+			t.holder.LoseSource(l.Owner)
 		}
 		t.dropGuess(p)
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
 	t.exchangeAsGuest(p, false)
-	if t.MayRead() && t.r.speaks(p, t.r.feedProtocol()) {
+	if t.view.MayRead() && t.r.speaks(p, t.r.feedProtocol()) {
 		t.r.readFeedsSoon()
 	}
-	if !t.r.isConnected(p) || !t.r.gate.Admits(p) || t.Reads() {
+	if !t.r.isConnected(p) || !t.r.gate.Admits(p) || t.view.Reads() {
 		return
 	}
 	if !t.r.speaks(p, t.r.syncProtocol()) {
@@ -168,7 +168,7 @@ func (t *loop) connected(p peer.ID) {
 	}
 	l.TakesBeats = isNode && l.isOwner()
 	l.push.supported = t.r.speaks(p, t.r.pushProtocol()) && l.isOwner()
-	t.Syncs.Connected(l.Peer, t.Me.Published, time.Now())
+	t.holder.Syncs.Connected(l.Peer, t.view.Me.Published, time.Now())
 }
 
 // speaks reports whether p has announced a protocol.
@@ -181,25 +181,25 @@ func (r *Replica) speaks(p peer.ID, id protocol.ID) bool {
 func (t *loop) connectionLost(p peer.ID) {
 	t.disconnected(p)
 	if now := time.Now(); t.redials() && t.redial.known.find(p) != nil {
-		t.DecideContact(now)
+		t.holder.DecideContact(now)
 		t.maintainConnection(now)
 	}
 }
 
 // disconnected removes the link of p, unless p is connected and admitted. A reader has no links.
 func (t *loop) disconnected(p peer.ID) {
-	if t.r.isConnected(p) && t.r.gate.Admits(p) && !t.Reads() {
+	if t.r.isConnected(p) && t.r.gate.Admits(p) && !t.view.Reads() {
 		return
 	}
 	if id, err := linkID(p); err == nil && !t.r.isConnected(p) {
-		t.LoseSource(id)
+		t.holder.LoseSource(id)
 	}
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)
-		t.RemoveLink(l.Link)
+		t.holder.RemoveLink(l.Link)
 		t.pushesLost(l)
 		if l.beats != nil {
-			t.Engine.Lost(&l.beats.Stream, time.Now())
+			t.holder.Engine.Lost(&l.beats.Stream, time.Now())
 		}
 	}
 }
@@ -214,7 +214,7 @@ type SlowLink struct {
 // SlowLinks returns the slow connections. Errors: ErrStopped and that of ctx.
 func (r *Replica) SlowLinks(ctx context.Context) (links []SlowLink, err error) {
 	err = r.read(ctx, func(t *loop) {
-		for _, l := range t.Holder.SlowLinks(time.Now()) {
+		for _, l := range t.view.SlowLinks(time.Now()) {
 			links = append(links, SlowLink{t.peerOf(l.Peer), l.Sending, l.Rate()})
 		}
 	})

@@ -34,7 +34,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 // selectRecords returns the records that o selects, as readers see them. owner is that of o.Owner.
 func (t *Reader) selectRecords(l *loop, tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
 	isLive := func(owner gossipstate.ID) bool {
-		return owner == tt.Self || l.Live.Status(owner) != 0 && !l.GoneFrom(owner, tt.Name)
+		return owner == tt.Self || l.view.Live.Status(owner) != 0 && !l.view.GoneFrom(owner, tt.Name)
 	}
 	for rec := range l.candidates(tt, o, owner) {
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
@@ -69,7 +69,7 @@ func (t *loop) candidates(tt *topicState, o *ListOptions, owner gossipstate.ID) 
 func (t *loop) recordsAtRisk(tt *topicState, o *ListOptions, owner gossipstate.ID) iter.Seq[gossipstate.Record] {
 	return func(yield func(gossipstate.Record) bool) {
 		if o.After == "" || tt.atRisk == nil {
-			tt.atRisk = t.Life.AtRisk(tt.Name, time.Now())
+			tt.atRisk = t.view.Life.AtRisk(tt.Name, time.Now())
 		}
 		first, _ := slices.BinarySearch(tt.atRisk, max(o.Prefix, o.After))
 		for _, key := range tt.atRisk[first:] {

@@ -40,7 +40,7 @@ func (c *cluster) mesh(n int, options ...nodeOption) []*node {
 func neighboursOf(t *testing.T, n *node) int {
 	t.Helper()
 	count := 0
-	n.inLoop(t, func(tb *loop) { count = tb.Peers.Neighbours(nil) })
+	n.inLoop(t, func(tb *loop) { count = tb.view.Peers.Neighbours(nil) })
 	return count
 }
 
@@ -89,8 +89,8 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 		require.Greater(t, crowded(), 4)
 		unsettled := func(n *node) (is bool) { // it lacks one, or has two too many and could give one up
 			n.inLoop(t, func(tb *loop) {
-				opened := tb.Peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Outbound })
-				is = tb.Peers.Neighbours(nil) < wanted || tb.Peers.Neighbours(nil) > wanted+1 && opened > 0
+				opened := tb.view.Peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Outbound })
+				is = tb.view.Peers.Neighbours(nil) < wanted || tb.view.Peers.Neighbours(nil) > wanted+1 && opened > 0
 			})
 			return is
 		}
@@ -118,7 +118,7 @@ func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
 		}
 		olderThan := func(age time.Duration) (streams int) {
 			hub.inLoop(t, func(tb *loop) {
-				streams = tb.Peers.Neighbours(func(p *policy.Peer) bool { return time.Since(p.Stream.Started) > age })
+				streams = tb.view.Peers.Neighbours(func(p *policy.Peer) bool { return time.Since(p.Stream.Started) > age })
 			})
 			return streams
 		}
@@ -160,14 +160,16 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(3)
 		var onBeat time.Time
-		nodes[0].inLoop(t, func(tb *loop) { onBeat = tb.Me.T0.Add(time.Duration(tb.Me.Beat(time.Now())+2) * tb.Me.Interval) })
+		nodes[0].inLoop(t, func(tb *loop) {
+			onBeat = tb.view.Me.T0.Add(time.Duration(tb.view.Me.Beat(time.Now())+2) * tb.view.Me.Interval)
+		})
 		time.Sleep(time.Until(onBeat.Add(into)))
 
 		nodes[0].opensNoSyncs(t)
 		var idle, bySync, sooner, byPull time.Duration
 		nodes[0].inLoop(t, func(tb *loop) {
 			now := time.Now()
-			pause := func() time.Duration { return tb.NextTick(now, tickEvery).Sub(now) }
+			pause := func() time.Duration { return tb.view.NextTick(now, tickEvery).Sub(now) }
 			tb.tick(now)
 			for _, l := range tb.links {
 				l.SyncAt = time.Time{}
@@ -181,9 +183,9 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 			sooner = pause()
 			l.SyncAt = time.Time{}
 
-			tb.Pulls().Request(tb.View(now), policy.Key{}, tb.r.self, now)
+			tb.holder.Pulls().Request(tb.view.PolicyView(now), policy.Key{}, tb.r.self, now)
 			byPull = pause()
-			tb.Pulls().Drop(policy.Key{})
+			tb.holder.Pulls().Drop(policy.Key{})
 		})
 		require.Equal(t, membership.TickIdle-into, idle, "nothing is due")
 		require.Equal(t, membership.TickIdle/2, bySync, "a sync")
@@ -203,8 +205,8 @@ func TestBeatsAreDueAtWholeMultiplesOfTheInterval(t *testing.T) {
 		for _, n := range []*node{a, b} {
 			<-n.Ready()
 			n.inLoop(t, func(tb *loop) {
-				require.Zero(t, tb.Me.T0.UnixNano()%int64(tb.Me.Interval))
-				require.GreaterOrEqual(t, tb.Me.Beat(time.Now()), uint32(1), "the first one is due at once")
+				require.Zero(t, tb.view.Me.T0.UnixNano()%int64(tb.view.Me.Interval))
+				require.GreaterOrEqual(t, tb.view.Me.Beat(time.Now()), uint32(1), "the first one is due at once")
 			})
 		}
 	})
@@ -221,7 +223,7 @@ func TestNeighboursHearEveryBeatHoweverTheirClocksDiffer(t *testing.T) {
 				if larger.self.Compare(nodes[1].self) < 0 {
 					larger = nodes[1]
 				}
-				larger.inLoop(t, func(tb *loop) { tb.Me.T0 = tb.Me.T0.Add(-ahead) })
+				larger.inLoop(t, func(tb *loop) { tb.view.Me.T0 = tb.view.Me.T0.Add(-ahead) })
 				time.Sleep(5 * time.Second)
 				heard := func(n *node) (at time.Time) {
 					n.inLoop(t, func(tb *loop) { at = tb.randomLink(func(*link) bool { return true }).beats.Heard })

@@ -93,17 +93,17 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	}
 	var err error
 	stopped := r.do(ctx, func(t *loop) {
-		mutations := slices.DeleteFunc(t.DescriptionChanges(d.values()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
+		mutations := slices.DeleteFunc(t.view.DescriptionChanges(d.values()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
 		if len(mutations) > 0 {
-			_, err = t.Commit(t.Members(), t.WithTopicList(mutations), time.Now())
+			_, err = t.holder.Commit(t.view.Members(), t.view.WithTopicList(mutations), time.Now())
 		}
 	})
 	return errors.Join(stopped, err)
 }
 
 // tagsOf returns the tags of owner. Malformed tags are the owner's fault and are shown as no tags.
-func tagsOf(h *holder.Holder, owner gossipstate.ID) map[string]string {
-	encoded := h.Described(owner, holder.KeyTags)
+func tagsOf(view *holder.View, owner gossipstate.ID) map[string]string {
+	encoded := view.Described(owner, holder.KeyTags)
 	if encoded == nil {
 		return nil
 	}
@@ -115,21 +115,21 @@ func tagsOf(h *holder.Holder, owner gossipstate.ID) map[string]string {
 // Members returns all members, including this node, sorted by owner ID.
 func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 	err = r.read(ctx, func(t *loop) {
-		all := t.Live.Members(time.Now())
+		all := t.view.Live.Members(time.Now())
 		members = slices.Grow(members, len(all))
 		for _, m := range all {
 			out := Member{
-				ID: PeerOf(m.Owner), Name: t.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
-				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.Described(m.Owner, holder.KeyAgent)),
+				ID: PeerOf(m.Owner), Name: t.view.NameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
+				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.view.Described(m.Owner, holder.KeyAgent)),
 				Since: m.Since, Accusers: peersOf(m.Accusers), Refuter: peerOrNone(m.Refuter), Refuted: m.Refuted,
 			}
-			if out.Self && !t.Me.Published { // the stored status is that of the previous run
+			if out.Self && !t.view.Me.Published { // the stored status is that of the previous run
 				out.Status = liveness.Alive.String()
 			}
-			out.Tags, out.Topics = tagsOf(t.Holder, m.Owner), t.Lists.TopicsOf(m.Owner)
-			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.Live.Refuses(m.Owner)
-			out.Equivocated, out.NameTaken = t.Flagged(m.Owner), t.NameTaken(m.Owner, out.Name)
-			out.ReadOnly = t.Access().ReadOnly(m.Owner)
+			out.Tags, out.Topics = tagsOf(t.view, m.Owner), t.view.Lists.TopicsOf(m.Owner)
+			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.view.Live.Refuses(m.Owner)
+			out.Equivocated, out.NameTaken = t.view.Flagged(m.Owner), t.view.NameTaken(m.Owner, out.Name)
+			out.ReadOnly = t.view.Access().ReadOnly(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown && m.Neighbour // either clock may have been set since
 			if l := t.links[out.ID]; l != nil && l.beats != nil {
 				out.Neighbour, out.Agrees = true, l.beats.Agrees
@@ -144,7 +144,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	phis := map[peer.ID]float64{}
 	err := r.do(ctx, func(t *loop) {
-		for owner, phi := range t.Live.Phis(time.Now()) {
+		for owner, phi := range t.view.Live.Phis(time.Now()) {
 			phis[PeerOf(owner)] = phi
 		}
 	})
@@ -154,7 +154,7 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 // Grace returns the scheduling-lag allowance: the extra time that this node allows before it considers a member silent, because the node
 // itself is starved of CPU. It is normally 0. See liveness.Table.Grace.
 func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
-	err = r.do(ctx, func(t *loop) { grace = t.Meter.Grace() })
+	err = r.do(ctx, func(t *loop) { grace = t.view.Meter.Grace() })
 	return grace, err
 }
 
@@ -167,10 +167,10 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 	}
 	known := false
 	stopped := r.do(ctx, func(t *loop) {
-		known = t.Live.Status(owner) != 0
-		all := t.Live.Story(owner)
+		known = t.view.Live.Status(owner) != 0
+		all := t.view.Live.Story(owner)
 		for i := range all {
-			story = append(story, transitionOf(t.Holder, &all[i]))
+			story = append(story, transitionOf(t.view, &all[i]))
 		}
 	})
 	switch {
@@ -257,10 +257,10 @@ func (r *Replica) pushOwnState(ctx context.Context, p peer.ID, v gossipstate.Ver
 
 // publishLeaving signs the last digest of this process. It returns the peers to notify and the version that they must confirm.
 func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
-	if !t.Me.Writable() {
+	if !t.view.Me.Writable() {
 		return nil, 0, nil
 	}
-	if err := t.PublishLeaving(time.Now()); err != nil {
+	if err := t.holder.PublishLeaving(time.Now()); err != nil {
 		return nil, 0, err
 	}
 	var peers []peer.ID
@@ -269,6 +269,6 @@ func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
 			peers = append(peers, l.peer)
 		}
 	}
-	last, _, _ := t.Members().State.Digest(t.r.self)
+	last, _, _ := t.view.Members().State.Digest(t.r.self)
 	return peers, last.Version, nil
 }

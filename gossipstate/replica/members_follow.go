@@ -156,17 +156,17 @@ func (r *Replica) memberRecords(ctx context.Context, ids []peer.ID, all bool) (m
 	records := map[peer.ID]memberRecord{}
 	err := r.do(ctx, func(t *loop) {
 		if all {
-			for _, m := range t.Live.Members(time.Now()) {
+			for _, m := range t.view.Live.Members(time.Now()) {
 				owners = append(owners, m.Owner)
 			}
 		}
 		for _, owner := range owners {
 			var rec memberRecord
-			if status := t.Live.Status(owner); status != 0 {
-				field := func(key string) string { return string(t.Described(owner, key)) }
-				name := t.NameOf(owner)
+			if status := t.view.Live.Status(owner); status != 0 {
+				field := func(key string) string { return string(t.view.Described(owner, key)) }
+				name := t.view.NameOf(owner)
 				rec = memberRecord{
-					owner, status, name, field(holder.KeyAgent), field(holder.KeyTags), field(holder.KeyAddrs), field(holder.KeyIP), t.NameTaken(owner, name),
+					owner, status, name, field(holder.KeyAgent), field(holder.KeyTags), field(holder.KeyAddrs), field(holder.KeyIP), t.view.NameTaken(owner, name),
 				}
 			}
 			records[PeerOf(owner)] = rec

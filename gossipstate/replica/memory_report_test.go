@@ -26,7 +26,7 @@ func (n *node) room(t *testing.T) Room {
 // limitMemory sets a budget below the range of Config, so that a test needs little data.
 func (n *node) limitMemory(t *testing.T, bytes int) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.Memory.Limit = bytes })
+	n.inLoop(t, func(tb *loop) { tb.view.Memory.Limit = bytes })
 }
 
 func (n *node) deleteLarge(t *testing.T, prefix string, count int) {

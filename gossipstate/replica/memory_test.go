@@ -30,7 +30,7 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.Memory.Footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.view.Memory.Footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
@@ -80,7 +80,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 
 		time.Sleep(7 * time.Minute) // the flood has no beats
 		n.inLoop(t, func(tb *loop) {
-			for _, item := range tb.Members().State.Items() {
+			for _, item := range tb.view.Members().State.Items() {
 				require.Contains(t, []gossipstate.ID{n.self, old.self}, item.Owner, "the rest of the flood is evicted too")
 			}
 		})
@@ -117,7 +117,7 @@ func (n *node) receiveAged(t *testing.T, a *author, age time.Duration) {
 		v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
 		require.NoError(t, err)
 		n.inLoop(t, func(tb *loop) {
-			_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync, Age: age}, time.Now())
+			_, _, err = tb.holder.Receive(tb.view.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync, Age: age}, time.Now())
 		})
 		require.NoError(t, err)
 	}
@@ -260,7 +260,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.inLoop(t, func(tb *loop) { require.True(t, tb.Memory.NearlyFull()) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.view.Memory.NearlyFull()) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -283,7 +283,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.inLoop(t, func(tb *loop) { tb.Memory.Limit = tb.Memory.Footprint() })
+		full.inLoop(t, func(tb *loop) { tb.view.Memory.Limit = tb.view.Memory.Footprint() })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)

@@ -42,54 +42,54 @@ func newPartners(r *Replica) *partners {
 }
 
 // readHolders passes the holders of topics to the policy, if they may have changed.
-func (ps *partners) readHolders(h *holder.Holder, topics []string, now time.Time) {
+func (ps *partners) readHolders(view *holder.View, topics []string, now time.Time) {
 	for name := range ps.Topics() {
 		if !slices.Contains(topics, name) {
 			ps.SetHolders(name, nil, 0, nil)
 			delete(ps.pushed, name)
 		}
 	}
-	version := h.MembershipVersion()
+	version := view.MembershipVersion()
 	if version == ps.membership {
 		return
 	}
 	ps.membership = version
-	alive := h.LiveHolders(wire.Members, now)
+	alive := view.LiveHolders(wire.Members, now)
 	for _, topic := range topics {
-		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return h.Lists.Lacks(id, topic) })
+		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return view.Lists.Lacks(id, topic) })
 		var others []policy.Holder
 		if len(holders) < len(alive) {
 			for _, id := range holders {
-				others = append(others, asPartner(h, id, topic))
+				others = append(others, asPartner(view, id, topic))
 			}
 		}
-		ps.SetHolders(topic, others, len(alive)-len(holders), asPartner(h, h.Self, topic).Route)
+		ps.SetHolders(topic, others, len(alive)-len(holders), asPartner(view, view.Self, topic).Route)
 	}
 }
 
-func asPartner(h *holder.Holder, id gossipstate.ID, topic string) policy.Holder {
-	item, _ := h.Members().State.Item(id)
+func asPartner(view *holder.View, id gossipstate.ID, topic string) policy.Holder {
+	item, _ := view.Members().State.Item(id)
 	p := policy.Holder{
-		ID: id, Legacy: h.Lists.List(id) == nil, Assumed: h.Lists.Holding(id, topic) == topiclist.MayHold, Addrs: uint64(item.Generation),
-		Route: policy.DecodeRoute(h.Described(id, routePrefix+topic)),
+		ID: id, Legacy: view.Lists.List(id) == nil, Assumed: view.Lists.Holding(id, topic) == topiclist.MayHold, Addrs: uint64(item.Generation),
+		Route: policy.DecodeRoute(view.Described(id, routePrefix+topic)),
 	}
-	if addrs := h.Members().State.GetOwned(id, holder.KeyAddrs); addrs.Live() {
+	if addrs := view.Members().State.GetOwned(id, holder.KeyAddrs); addrs.Live() {
 		p.Addrs += uint64(addrs.Entry.Version)
 	}
 	return p
 }
 
 // routeChanges returns the mutations that bring this node's published routes up to date.
-func (ps *partners) routeChanges(h *holder.Holder) (changes []gossipstate.Mutation) {
+func (ps *partners) routeChanges(view *holder.View) (changes []gossipstate.Mutation) {
 	routes := map[string][]byte{}
-	for _, rec := range h.Members().State.ListOwned(h.Self, routePrefix) {
+	for _, rec := range view.Members().State.ListOwned(view.Self, routePrefix) {
 		routes[rec.Entry.Key] = nil
 	}
 	for name, links := range ps.Topics() {
 		routes[routePrefix+name] = links.Route.Encode()
 	}
 	for _, key := range slices.Sorted(maps.Keys(routes)) {
-		if value := routes[key]; !bytes.Equal(value, h.Described(h.Self, key)) {
+		if value := routes[key]; !bytes.Equal(value, view.Described(view.Self, key)) {
 			changes = append(changes, gossipstate.Mutation{Key: key, Value: value, Delete: value == nil})
 		}
 	}
@@ -98,9 +98,9 @@ func (ps *partners) routeChanges(h *holder.Holder) (changes []gossipstate.Mutati
 
 // maintain dials the missing partners, schedules syncs with the others, and publishes this node's routes and topics.
 func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
-	r, v := t.r, t.Holder
+	r, v := t.r, t.view
 	ps.readHolders(v, r.Topics(), now)
-	plan := ps.Plan(t.View(now), urgent)
+	plan := ps.Plan(t.view.PolicyView(now), urgent)
 	for _, id := range plan.Keep {
 		r.host.ConnManager().Protect(PeerOf(id), ps.tag)
 	}
@@ -116,11 +116,11 @@ func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
 	for name, links := range ps.Topics() {
 		ps.scheduleSyncs(r, t.links, t.topics[name], links.Connected, now)
 	}
-	if !t.Me.Beating() || t.Disk.Fault() != nil {
+	if !t.view.Me.Beating() || t.view.Disk.Fault() != nil {
 		return
 	}
 	if changes := v.WithTopicList(ps.routeChanges(v)); len(changes) > 0 {
-		if _, err := t.Commit(t.Members(), changes, now); err != nil {
+		if _, err := t.holder.Commit(t.view.Members(), changes, now); err != nil {
 			r.log.Debug("cannot publish this node's topics and routes; will retry", "error", err)
 		}
 	}
@@ -192,7 +192,7 @@ func (r *Replica) awaitHolders(ctx context.Context) error {
 		if err := r.do(ctx, func(t *loop) {
 			now := time.Now()
 			t.partners.maintain(t, true, now)
-			if fetching = t.partners.fetching(t.Contact.Results, t.links, now); fetching {
+			if fetching = t.partners.fetching(t.view.Contact.Results, t.links, now); fetching {
 				t.dueSyncs(now)
 			}
 		}); err != nil || !fetching {
@@ -216,7 +216,7 @@ func (r *Replica) Splits(ctx context.Context) (splits []TopicSplit, err error) {
 	err = r.do(ctx, func(t *loop) {
 		for name, links := range t.partners.Topics() {
 			if ids := links.Unreachable; len(ids) > 0 {
-				splits = append(splits, TopicSplit{Topic: name, Unreachable: peersOf(ids), Established: slices.ContainsFunc(ids, t.Established)})
+				splits = append(splits, TopicSplit{Topic: name, Unreachable: peersOf(ids), Established: slices.ContainsFunc(ids, t.view.Established)})
 			}
 		}
 	})

@@ -24,7 +24,7 @@ func (c *cluster) makeReadOnly(authority *node, members ...*node) {
 // commitUnchecked commits as a node that ignores the access list.
 func (n *node) commitUnchecked(t *testing.T, topic string, mutations ...gossipstate.Mutation) {
 	n.inLoop(t, func(tb *loop) {
-		_, err := tb.Commit(tb.Topic(topic), mutations, time.Now())
+		_, err := tb.holder.Commit(tb.view.Topic(topic), mutations, time.Now())
 		require.NoError(t, err)
 	})
 }
@@ -105,8 +105,8 @@ func TestAccusationsOfReadOnlyMembersSuspectNobody(t *testing.T) {
 		for range 20 {
 			accusation := liveness.Accusation{Owner: victim.self, Refused: true}
 			a.inLoop(t, func(tb *loop) {
-				beat, _ := tb.Live.NewestBeat(victim.self)
-				accusation.Last, _ = tb.Live.Proof(victim.self)
+				beat, _ := tb.view.Live.NewestBeat(victim.self)
+				accusation.Last, _ = tb.view.Live.Proof(victim.self)
 				accusation.Preimage = beat.Preimage
 			})
 			for _, liar := range liars {

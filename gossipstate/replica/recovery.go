@@ -29,7 +29,7 @@ type Recovery struct {
 // Recovery says whether this node has all its own writes that peers hold.
 func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
 	err = r.do(ctx, func(t *loop) {
-		recovery = Recovery{Blocked: t.RecoveryBlocked(), Holders: peersOf(t.UnreachedHolders())}
+		recovery = Recovery{Blocked: t.view.RecoveryBlocked(), Holders: peersOf(t.view.UnreachedHolders())}
 	})
 	return recovery, err
 }

@@ -193,7 +193,7 @@ func TestALaterPeerWithANewerCopyHandsItBackToo(t *testing.T) {
 				require.Equal(t, map[string]string{"limit": "100", "both": "alone"}, early.values(t))
 				require.Equal(t, []string{"both=alone"}, seen())
 				c.settle()
-				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.Described(late.self, holder.KeyHolds)) })
+				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.view.Described(late.self, holder.KeyHolds)) })
 				recovery, err := m.Recovery(t.Context())
 				require.NoError(t, err)
 				require.Zero(t, recovery)

@@ -83,7 +83,7 @@ func (rs *Restoration) Begin(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	held := false
-	if err := rs.r.do(ctx, func(t *loop) { held = t.IsMember(rs.r.self) }); err != nil {
+	if err := rs.r.do(ctx, func(t *loop) { held = t.view.IsMember(rs.r.self) }); err != nil {
 		return err
 	}
 	switch {
@@ -103,9 +103,9 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 		return 0, 0, ErrOpenNetwork
 	}
 	stopped := rs.r.do(ctx, func(t *loop) {
-		list := t.Access()
+		list := t.view.Access()
 		var edit []gossipstate.Mutation
-		edit, kept = rs.backup.Rules(t.Members().State, list, rs.backup.saved)
+		edit, kept = rs.backup.Rules(t.view.Members().State, list, rs.backup.saved)
 		added = len(list.With(edit).Rules()) - len(list.Rules())
 		switch authority := list.Authority(rs.r.self); {
 		case !authority && len(edit) > 0:
@@ -142,17 +142,17 @@ func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (Resto
 	if len(mutations) == 0 || !rs.r.hasTopic(topic) {
 		return out, nil
 	}
-	if _, err := t.FitQuota(tt.Topic, mutations, now); err != nil || rs.backup.DryRun {
+	if _, err := t.holder.FitQuota(tt.Topic, mutations, now); err != nil || rs.backup.DryRun {
 		return out, err
 	}
 	var grants []gossipstate.Mutation
 	for _, m := range mutations {
 		if prefix, forbidden := t.forbiddenBy(topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
-			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.Access().AllowWrite(rs.r.self, prefix)...)
+			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.view.Access().AllowWrite(rs.r.self, prefix)...)
 		}
 	}
 	if slices.Sort(out.Allowed); len(grants) > 0 {
-		if err := t.commitAccess(grants, t.Access().Events(grants), actor); err != nil {
+		if err := t.commitAccess(grants, t.view.Access().Events(grants), actor); err != nil {
 			return out, err
 		}
 	}
@@ -170,9 +170,9 @@ func (rs *Restoration) plan(t *loop, target lifetime.BackupTarget) (out Restored
 		case strings.HasPrefix(key, gossipstate.LayerPrefix):
 		case !step.Writes():
 			out.count(target, step)
-		case step.Outcome == lifetime.BackupCopy && t.Live.Status(step.Held.Owner) == liveness.Alive:
+		case step.Outcome == lifetime.BackupCopy && t.view.Live.Status(step.Held.Owner) == liveness.Alive:
 			out.Unchanged++
-		case forbidden && !t.Access().Authority(rs.r.self):
+		case forbidden && !t.view.Access().Authority(rs.r.self):
 			out.Forbidden++
 		default:
 			out.count(target, step)

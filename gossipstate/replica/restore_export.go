@@ -110,7 +110,7 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		}
 		err := t.checkWrite(tt.Name, mutations)
 		if err == nil {
-			_, err = t.FitQuota(tt.Topic, mutations, now)
+			_, err = t.holder.FitQuota(tt.Topic, mutations, now)
 		}
 		if err != nil {
 			return Adopted{}, fmt.Errorf("topic %s: %w", name, err)
@@ -203,8 +203,8 @@ func (b *backup) target(t *loop, topic string, now time.Time) lifetime.BackupTar
 		state = t.topics[topic].State
 	}
 	return lifetime.BackupTarget{
-		Life:  t.Life,
-		Topic: topic, State: state, Members: t.Members().State, Access: t.Access(), Trusted: t.r.trusted(),
+		Life:  t.holder.Life,
+		Topic: topic, State: state, Members: t.view.Members().State, Access: t.view.Access(), Trusted: t.r.trusted(),
 		Now: uint64(now.UnixMilli()), Overwrite: b.Overwrite,
 	}
 }

@@ -18,7 +18,7 @@ func (n *node) deleteWithoutTrace(t *testing.T, key string) {
 	n.inLoop(t, func(tb *loop) {
 		for _, tt := range tb.topics {
 			tt.State.SetGuard(nil)
-			err := tb.CommitDecided(lifetime.Commit{
+			err := tb.holder.CommitDecided(lifetime.Commit{
 				Topic: tt.Name, Mutations: []gossipstate.Mutation{{Key: "~/other"}}, ForgetBefore: gossipstate.ForgetAll,
 			}, time.Now())
 			require.NoError(t, err)

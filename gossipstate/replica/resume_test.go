@@ -91,7 +91,7 @@ func TestAReaderThatComesBackTooLateStartsAfresh(t *testing.T) {
 			n.inLoop(t, func(tb *loop) {
 				tt := tb.topics["main"]
 				rec := gossipstate.Record{Owner: n.self, Entry: &wire.Entry{Key: key, Version: 1, Clock: 1}}
-				tt.notify([]gossipstate.Event{{Kind: gossipstate.EventPut, Key: key, New: rec}}, CauseWrite, tb.Access())
+				tt.notify([]gossipstate.Event{{Kind: gossipstate.EventPut, Key: key, New: rec}}, CauseWrite, tb.view.Access())
 			})
 		}
 		n.set(t, "color", "teal")

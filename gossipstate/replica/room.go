@@ -48,26 +48,26 @@ func (r *Room) NearlyFull() bool { return limits.Nearly(r.Used, r.Limit) }
 // Room reports how full the replica is. Errors: ErrStopped, ctx's.
 func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 	err = r.do(ctx, func(t *loop) {
-		lacking := t.LackingOwners(time.Now())
+		lacking := t.view.LackingOwners(time.Now())
 		room = Room{
-			Used: t.Memory.Footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(lacking),
-			RefusesEstablished: slices.ContainsFunc(lacking, t.Established),
-			Limiting:           limitingMembers(t.Holder), Members: quotaOf(t.Holder, t.Members()),
+			Used: t.view.Memory.Footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(lacking),
+			RefusesEstablished: slices.ContainsFunc(lacking, t.view.Established),
+			Limiting:           limitingMembers(t.view), Members: quotaOf(t.view, t.view.Members()),
 		}
-		for _, m := range t.RefusingMembers() {
+		for _, m := range t.view.RefusingMembers() {
 			room.RefusedBy = append(room.RefusedBy, FullMember{ID: PeerOf(m.ID), Name: m.Name, Limit: m.Limit})
 		}
-		for _, tt := range t.UserTopics() {
-			room.Quotas = append(room.Quotas, quotaOf(t.Holder, tt))
+		for _, tt := range t.view.UserTopics() {
+			room.Quotas = append(room.Quotas, quotaOf(t.view, tt))
 		}
 	})
 	return room, err
 }
 
-func quotaOf(h *holder.Holder, tt *holder.Topic) Quota {
+func quotaOf(view *holder.View, tt *holder.Topic) Quota {
 	used := tt.Own().Usage()
 	q := Quota{Topic: tt.Name, Entries: used.Entries, Bytes: used.Bytes}
-	if limits := h.Quota(tt); limits != wire.BaseLimits() {
+	if limits := view.Quota(tt); limits != wire.BaseLimits() {
 		q.Max = limits
 	}
 	return q
@@ -94,5 +94,5 @@ func (q Quota) NearlyFull() bool {
 // the previous list, which is not stored. The worker pool of a node uses this for finished jobs. Errors: ErrStopped, ctx's.
 func (t *Topic) SetExpendable(ctx context.Context, prefixes []string) error {
 	prefixes = slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return gossipstate.Shared(t.name, prefix) })
-	return t.do(ctx, func(tb *loop, _ *topicState) { tb.SetExpendable(t.name, prefixes) })
+	return t.do(ctx, func(tb *loop, _ *topicState) { tb.holder.SetExpendable(t.name, prefixes) })
 }

@@ -169,8 +169,8 @@ func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
 		})
 		n.inLoop(t, func(tb *loop) {
 			tellForgotten(tb) // as peers tell it before it publishes itself
-			require.NoError(t, tb.PublishTopics(time.Now()))
-			require.Equal(t, 1, tb.Me.Withdrew)
+			require.NoError(t, tb.holder.PublishTopics(time.Now()))
+			require.Equal(t, 1, tb.view.Me.Withdrew)
 		})
 		n.kill()
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(0))
@@ -201,10 +201,10 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 		n.awaitReady(t)
 		n.inLoop(t, func(tb *loop) {
 			tt, now := tb.topics["main"], time.Now()
-			refused, err := tt.State.Prepare(tb.Me.On("main", true), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
+			refused, err := tt.State.Prepare(tb.view.Me.On("main", true), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
 			require.NoError(t, err)
-			require.NoError(t, tb.Disk.StoreOwn(tt.Name, refused, now))
-			tb.Disk.Rewrite("main", n.self) // as after an error of the last sync
+			require.NoError(t, tb.holder.Disk.StoreOwn(tt.Name, refused, now))
+			tb.holder.Disk.Rewrite("main", n.self) // as after an error of the last sync
 			n.failWrite(tb, syscall.EIO, now.Add(-disk.RetryAfter))
 		})
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })

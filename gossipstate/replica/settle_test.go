@@ -12,23 +12,23 @@ import (
 // retention times do not count.
 func (t *loop) pendingWork() string {
 	switch {
-	case !t.r.follows && !t.Me.Published:
+	case !t.r.follows && !t.view.Me.Published:
 		return "its first publication"
-	case t.Pulls().Len() > 0:
+	case t.holder.Pulls().Len() > 0:
 		return "a pull"
-	case t.Life.Busy():
+	case t.view.Life.Busy():
 		return "lifetime work"
-	case t.Disk.Pending():
+	case t.view.Disk.Pending():
 		return "a disk write"
 	}
-	for _, p := range t.Peers {
+	for _, p := range t.view.Peers {
 		scheduled := p.TakesSyncs && !p.SyncAt.IsZero() && !t.r.follows // a follower polls
 		if scheduled || p.InSession() {
 			return "a sync"
 		}
 	}
 	for _, tt := range t.topics {
-		own, _ := tt.State.Item(t.Self)
+		own, _ := tt.State.Item(t.view.Self)
 		if own.Version > tt.Published && len(t.links) > 0 && !t.r.cfg.PullOnly {
 			return "an unpublished change on " + tt.Name
 		}

@@ -41,7 +41,7 @@ func (n *node) writeLarge(t *testing.T, value func(int) []byte) {
 		mutations = append(mutations, gossipstate.Mutation{Key: fmt.Sprint("large/", i), Value: value(i)})
 	}
 	var err error
-	n.inLoop(t, func(l *loop) { _, err = l.Commit(l.topics["main"].Topic, mutations, time.Now()) })
+	n.inLoop(t, func(l *loop) { _, err = l.holder.Commit(l.topics["main"].Topic, mutations, time.Now()) })
 	require.NoError(t, err)
 }
 

@@ -21,7 +21,7 @@ type Storage struct {
 
 // Storage returns the state of this node's store.
 func (r *Replica) Storage(ctx context.Context) (s Storage, err error) {
-	err = r.do(ctx, func(t *loop) { s.Fault = t.Disk.Fault() })
+	err = r.do(ctx, func(t *loop) { s.Fault = t.view.Disk.Fault() })
 	return s, err
 }
 
@@ -32,7 +32,7 @@ const diskPatience = 30 * time.Second
 // awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
 // take a slow disk for a failure, and serves reads. It runs no other command, so the caller finds the state as it left it.
 func (t *loop) awaitDisk(write func() error) error {
-	if !t.Me.Beating() {
+	if !t.view.Me.Beating() {
 		return write()
 	}
 	done := make(chan error, 1)
@@ -50,7 +50,7 @@ func (t *loop) awaitDisk(write func() error) error {
 		case f := <-t.r.beatFrames:
 			f(t)
 		case <-tick.C:
-			wakeSenders(t.Engine.DueBeats(time.Now()))
+			wakeSenders(t.holder.Engine.DueBeats(time.Now()))
 		}
 	}
 	return <-done
@@ -63,14 +63,14 @@ func (r *Replica) flushStore(ctx context.Context) error {
 	}
 	written := make(chan error, 1)
 	if err := r.do(ctx, func(t *loop) {
-		if t.Me.Published { // before that, peers give its own copies back
-			if err := t.Disk.StoreChangedOwn(time.Now()); err != nil {
+		if t.view.Me.Published { // before that, peers give its own copies back
+			if err := t.holder.Disk.StoreChangedOwn(time.Now()); err != nil {
 				written <- err
 				return
 			}
 		}
-		t.Disk.Await(func(err error) { written <- err })
-		t.Disk.Flush(time.Now())
+		t.holder.Disk.Await(func(err error) { written <- err })
+		t.holder.Disk.Flush(time.Now())
 	}); err != nil {
 		return err
 	}
@@ -154,8 +154,8 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 func (t *loop) closeStore() {
 	select {
 	case batch := <-t.batches: // the writing goroutine never took it
-		t.Disk.Written(batch.Batch, batch.commit(t.r.store))
+		t.holder.Disk.Written(batch.Batch, batch.commit(t.r.store))
 	default:
 	}
-	t.Close(time.Now())
+	t.holder.Close(time.Now())
 }

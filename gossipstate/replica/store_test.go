@@ -84,7 +84,7 @@ func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 }
 
 func (n *node) me(t *testing.T) (me policy.Self) {
-	n.inLoop(t, func(tb *loop) { me = tb.Me.Self })
+	n.inLoop(t, func(tb *loop) { me = tb.view.Me.Self })
 	return me
 }
 
@@ -246,7 +246,7 @@ func TestAWriteThatCannotBeStoredHasNoEffect(t *testing.T) {
 		require.Equal(t, before, n.digest(t, "main", n.self))
 		require.EqualValues(t, 1, n.count(CountStoreFailed, "own"))
 		n.inLoop(t, func(tb *loop) {
-			require.True(t, tb.Disk.MayLack("main", n.self), "part of it may be on disk: the next write brings all")
+			require.True(t, tb.view.Disk.MayLack("main", n.self), "part of it may be on disk: the next write brings all")
 		})
 	})
 }

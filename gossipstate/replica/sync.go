@@ -63,11 +63,11 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 	if err := p.do(ctx, func(t *loop) {
 		s.Budget = min(s.Budget, t.sessionBytes)
 		if begin == nil {
-			s.Sync = t.NewSync(id)
+			s.Sync = t.holder.NewSync(id)
 			return
 		}
 		l := t.link(p.peer)
-		s.Sync = t.NewSync(id)
+		s.Sync = t.holder.NewSync(id)
 		begin(t, l, s)
 	}); err != nil {
 		return err
@@ -173,7 +173,7 @@ func (r *Replica) pull(ctx context.Context, p peer.ID, topic string, wants ...wi
 
 // dueSyncs starts the next sync, if one is due.
 func (t *loop) dueSyncs(now time.Time) {
-	if l := t.links.of(t.Syncs.Due(t.View(now))); l != nil {
+	if l := t.links.of(t.holder.Syncs.Due(t.view.PolicyView(now))); l != nil {
 		t.tasks.spawn(func(ctx context.Context) { t.r.runSync(ctx, l) })
 	}
 }
@@ -196,10 +196,10 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 			t.exchangeAsGuest(l.peer, true)
 		}
 		now := time.Now()
-		if t.SyncEnded(l.Link, state, err == nil, refused, now) {
+		if t.holder.SyncEnded(l.Link, state, err == nil, refused, now) {
 			t.tasks.spawn(func(ctx context.Context) { r.runSync(ctx, l) })
 		}
-		if !t.Syncs.CaughtUp().IsZero() {
+		if !t.view.Syncs.CaughtUp().IsZero() {
 			t.noteFirstSync()
 		}
 		if r.follows && err == nil {
@@ -218,10 +218,10 @@ func (t *loop) noteFirstSync() {
 
 // duePulls starts the pulls that are due, each in its own goroutine.
 func (t *loop) duePulls(now time.Time) {
-	for _, p := range t.PullsDue(now) {
-		if t.Reads() { // its sync fills all gaps
-			t.Pulls().Drop(p.Key)
-			t.Pulls().Done(p.PullAttempt, policy.SessionResult{}, nil, now)
+	for _, p := range t.holder.PullsDue(now) {
+		if t.view.Reads() { // its sync fills all gaps
+			t.holder.Pulls().Drop(p.Key)
+			t.holder.Pulls().Done(p.PullAttempt, policy.SessionResult{}, nil, now)
 			t.r.readFeedsSoon()
 			continue
 		}
@@ -231,7 +231,7 @@ func (t *loop) duePulls(now time.Time) {
 		}
 		t.tasks.spawn(func(ctx context.Context) {
 			result, _ := t.r.pull(ctx, from, p.Topic, p.Want)
-			t.r.do(ctx, func(t *loop) { t.PullEnded(p, result, time.Now()) })
+			t.r.do(ctx, func(t *loop) { t.holder.PullEnded(p, result, time.Now()) })
 		})
 	}
 }
@@ -240,7 +240,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	var served *link
 	begin := func(t *loop, l *link, s *session.Session) {
 		s.Poll, s.Handover = stream.Protocol() == r.pollProtocol(), stream.Protocol() == r.handoverProtocol()
-		if t.Syncs.Serve(t.View(time.Now()), l.Peer, s.Poll) {
+		if t.holder.Syncs.Serve(t.view.PolicyView(time.Now()), l.Peer, s.Poll) {
 			served = l
 		}
 	}
@@ -249,7 +249,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 			return errRefused
 		}
 		defer r.do(context.WithoutCancel(ctx), func(t *loop) {
-			if t.Syncs.ServeDone(served.Peer, s.Poll) {
+			if t.holder.Syncs.ServeDone(served.Peer, s.Poll) {
 				t.dueSyncs(time.Now())
 			}
 		})

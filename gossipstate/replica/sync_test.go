@@ -29,7 +29,7 @@ func (a *author) plant(t require.TestingT, nodes ...*node) {
 				for _, u := range a.updates(topic, 0) {
 					v, err := wire.Verify(tb.topics[topic].Domain, u)
 					if err == nil {
-						_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: a.id, Cause: "test"}, time.Now())
+						_, _, err = tb.holder.Receive(tb.view.Topic(topic), &v, holder.Arrival{From: a.id, Cause: "test"}, time.Now())
 					}
 					if err != nil {
 						fault = err
@@ -51,7 +51,7 @@ func (n *node) syncNow(t require.TestingT, with *node) policy.SessionResult {
 // answerHello acts as if a peer had begun a sync of members.
 func answerHello(t *testing.T, tb *loop, from gossipstate.ID) *holder.Sync {
 	tb.link(PeerOf(from))
-	s := tb.NewSync(from)
+	s := tb.holder.NewSync(from)
 	_, err := s.AnswerHello(&wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}}})
 	require.NoError(t, err)
 	return s
@@ -62,7 +62,7 @@ func (n *node) opensNoSyncs(t *testing.T) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
 		for range policy.MaxSyncsStarted {
-			tb.Syncs.Start(policy.NewPeer(n.self), time.Now())
+			tb.holder.Syncs.Start(policy.NewPeer(n.self), time.Now())
 		}
 	})
 }
@@ -372,7 +372,7 @@ func TestTheStalestComeFirst(t *testing.T) {
 		}
 		wants[2].Staged = &wire.Cursor{}
 		want := []wire.Want{wants[2], wants[1], wants[0], wants[3]}
-		n.inLoop(t, func(tb *loop) { tb.NewSync(wire.ID{}).Prioritize("main", wants) })
+		n.inLoop(t, func(tb *loop) { tb.holder.NewSync(wire.ID{}).Prioritize("main", wants) })
 		require.True(t, slices.Equal(want, wants))
 	})
 }

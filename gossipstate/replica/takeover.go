@@ -34,7 +34,7 @@ var ErrRetiring = holder.ErrRetiring
 // RefuseWrites makes writes of shared keys and events fail with ErrRetiring for d, or until this node loses access. The node also stops
 // adopting. A d of 0 ends that.
 func (r *Replica) RefuseWrites(ctx context.Context, d time.Duration) error {
-	return r.do(ctx, func(t *loop) { t.RefuseWrites(time.Now().Add(d)) })
+	return r.do(ctx, func(t *loop) { t.holder.RefuseWrites(time.Now().Add(d)) })
 }
 
 // TakeoverOptions are the options of TakeOver. The zero value adopts only the keys that the member keeps for others, and only those
@@ -88,9 +88,9 @@ func (t *Topic) TakeOver(ctx context.Context, member peer.ID, o TakeoverOptions)
 	var res TakeoverResult
 	if err := t.do(ctx, func(tb *loop, tt *topicState) {
 		item, _ := tt.State.Item(owner)
-		_, v := tb.Life.Keeper(tt.Name, time.Now())
+		_, v := tb.holder.Life.Keeper(tt.Name, time.Now())
 		res = TakeoverResult{
-			Generation: item.Generation, Version: item.Version, KnownSince: tb.Live.Known(owner), UnverifiedSince: v.Unverified.Since(owner),
+			Generation: item.Generation, Version: item.Version, KnownSince: tb.view.Live.Known(owner), UnverifiedSince: v.Unverified.Since(owner),
 		}
 	}); err != nil {
 		return res, err
@@ -137,7 +137,7 @@ func (t *Topic) adopt(ctx context.Context, owner gossipstate.ID, scope keeper.Sc
 		var err error
 		stopped := t.do(ctx, func(tb *loop, tt *topicState) {
 			now := time.Now()
-			k, v := tb.Life.Keeper(tt.Name, now)
+			k, v := tb.holder.Life.Keeper(tt.Name, now)
 			if adoption == nil {
 				adoption = k.Adoption(v, owner, scope)
 			}
@@ -145,8 +145,8 @@ func (t *Topic) adopt(ctx context.Context, owner gossipstate.ID, scope keeper.Sc
 			if copies, done = adoption.Next(v); dryRun || len(copies) == 0 {
 				return
 			}
-			if err = tb.CheckRetiring(tt.Name, copies); err == nil {
-				err = tb.CommitDecided(lifetime.Commit{Topic: tt.Name, Purpose: lifetime.Adopt, Mutations: copies}, now)
+			if err = tb.view.CheckRetiring(tt.Name, copies); err == nil {
+				err = tb.holder.CommitDecided(lifetime.Commit{Topic: tt.Name, Purpose: lifetime.Adopt, Mutations: copies}, now)
 			}
 			own, _ := tt.State.Item(tt.Self)
 			written = own.Version

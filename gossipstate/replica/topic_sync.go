@@ -173,7 +173,7 @@ func (r *Replica) tryHolder(ctx context.Context, member gossipstate.ID, try func
 // Those that have just changed their topics come later, because they may not have the state yet. Otherwise connected ones are first.
 func (r *Replica) holdersByPreference(ctx context.Context, topic string) (holders []gossipstate.ID, err error) {
 	err = r.do(ctx, func(t *loop) {
-		v, now := t.Holder, time.Now()
+		v, now := t.view, time.Now()
 		costs := map[gossipstate.ID][]uint64{}
 		holders = v.Confirmers(topic, now)
 		for _, h := range holders {

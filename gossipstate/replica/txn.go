@@ -124,11 +124,11 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 	if err := t.checkWrite(tt.Name, mutations); err != nil {
 		return err
 	}
-	if x.DryRun || tt.Own().MayEvict(t.Quota(tt.Topic), mutations) {
-		mutations, err = t.FitQuota(tt.Topic, mutations, now)
+	if x.DryRun || tt.Own().MayEvict(t.view.Quota(tt.Topic), mutations) {
+		mutations, err = t.holder.FitQuota(tt.Topic, mutations, now)
 	}
 	if err == nil && !x.DryRun && len(mutations) > 0 {
-		_, err = t.Commit(tt.Topic, mutations, now)
+		_, err = t.holder.Commit(tt.Topic, mutations, now)
 	}
 	own, _, _ := tt.State.Digest(tt.Self)
 	x.result.Version = own.Version
@@ -141,7 +141,7 @@ func (x *transaction) sets(t *loop, tt *topicState, now time.Time) (mutations []
 		switch old := tt.Read(s.Key, tt.Self); {
 		case !old.Live():
 			x.result.Created = append(x.result.Created, s.Key)
-		case s.matches(old.Entry) && (t.r.trusted() || !t.GoneFrom(old.Owner, tt.Name)):
+		case s.matches(old.Entry) && (t.r.trusted() || !t.view.GoneFrom(old.Owner, tt.Name)):
 			x.result.Unchanged++
 			continue
 		default:

@@ -268,9 +268,9 @@ func timestamp(ms uint64) time.Time {
 const accuserBytes = 64
 
 // transitionOf converts tr to its public form.
-func transitionOf(h *holder.Holder, tr *liveness.Transition) Transition {
+func transitionOf(view *holder.View, tr *liveness.Transition) Transition {
 	return Transition{
-		ID: PeerOf(tr.Owner), Name: h.NameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
+		ID: PeerOf(tr.Owner), Name: view.NameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
 		Accusers: peersOf(tr.Accusers), Timeout: tr.Timeout, Refuter: peerOrNone(tr.Refuter), Reason: tr.Reason, At: tr.At,
 		Initial: tr.Inherited,
 	}

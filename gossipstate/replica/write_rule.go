@@ -89,7 +89,7 @@ func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact
 		t.r.catchUp(ctx, t.name)
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		_, v := tb.Life.Keeper(tt.Name, time.Now())
+		_, v := tb.holder.Life.Keeper(tt.Name, time.Now())
 		impact = RuleImpact(lifetime.RuleImpact(v, t.r.self, after, c.Prefix))
 	})
 	return impact, err
@@ -103,7 +103,7 @@ func (t *Topic) GrantImpact(ctx context.Context, member peer.ID) (impact RuleImp
 		return impact, err
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		impact = RuleImpact(lifetime.GrantImpact(tt.State, tb.Access(), owner, uint64(time.Now().UnixMilli())))
+		impact = RuleImpact(lifetime.GrantImpact(tt.State, tb.view.Access(), owner, uint64(time.Now().UnixMilli())))
 	})
 	return impact, err
 }

@@ -250,7 +250,7 @@ func TestWaitSeenDoesNotCountTheDead(t *testing.T) {
 // accused is the node's own value of liveness.SuspectsKey; nil when it has none.
 func (n *node) accused(t *testing.T) (value []byte) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { value = tb.Described(n.self, liveness.SuspectsKey) })
+	n.inLoop(t, func(tb *loop) { value = tb.view.Described(n.self, liveness.SuspectsKey) })
 	return value
 }
 

@@ -51,7 +51,7 @@ func (p *process) has(l *link) bool { return l != nil && p.links[l.conn.edge.at[
 
 // dueSyncs starts the next sync, if one is due.
 func (p *process) dueSyncs() {
-	if peer := p.Syncs.Due(p.View(p.s.now())); peer != nil {
+	if peer := p.Syncs.Due(p.PolicyView(p.s.now())); peer != nil {
 		p.runSync(p.linkTo(peer.Owner))
 	}
 }

@@ -45,7 +45,7 @@ func (p *process) openSession(l *link, topics []string, run func(*session), done
 // serveSync accepts an inbound stream. It returns nil if the stream is refused.
 func (p *process) serveSync(st *stream) receiver {
 	l := st.linkOf(p)
-	if !p.has(l) || !p.Syncs.Serve(p.View(p.s.now()), l.Peer, false) {
+	if !p.has(l) || !p.Syncs.Serve(p.PolicyView(p.s.now()), l.Peer, false) {
 		p.node.SyncsRefused++
 		return nil
 	}

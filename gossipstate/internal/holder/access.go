@@ -31,7 +31,7 @@ type accessControl struct {
 }
 
 // Access returns the access list, or nil in an open network.
-func (h *Holder) Access() *gossipstate.Access { return h.access.list }
+func (v *View) Access() *gossipstate.Access { return v.access.list }
 
 // reloadAccess rebuilds the access list from the state and applies it. Owners that are no longer members are dropped.
 func (h *Holder) reloadAccess(now time.Time) {
@@ -71,11 +71,11 @@ func (e *ForbiddenError) Error() string { return fmt.Sprintf("this node may not 
 // RefuseWrites makes writes of shared keys and events fail with ErrRetiring until then, or until this node loses access.
 func (h *Holder) RefuseWrites(until time.Time) { h.access.retiringUntil = until }
 
-func (h *Holder) retiring() bool { return h.env.Now().Before(h.access.retiringUntil) }
+func (v *View) retiring() bool { return v.env.Now().Before(v.access.retiringUntil) }
 
 // CheckRetiring returns ErrRetiring if RefuseWrites applies to mutations.
-func (h *Holder) CheckRetiring(topic string, mutations []gossipstate.Mutation) error {
-	if h.retiring() && slices.ContainsFunc(mutations, func(m gossipstate.Mutation) bool {
+func (v *View) CheckRetiring(topic string, mutations []gossipstate.Mutation) error {
+	if v.retiring() && slices.ContainsFunc(mutations, func(m gossipstate.Mutation) bool {
 		return gossipstate.Shared(topic, m.Key) || strings.HasPrefix(m.Key, broadcast.Prefix)
 	}) {
 		return ErrRetiring
@@ -84,15 +84,15 @@ func (h *Holder) CheckRetiring(topic string, mutations []gossipstate.Mutation) e
 }
 
 // CheckWrite returns a *ForbiddenError if mutations write a shared key that this node may not write. Withdrawals are always allowed.
-func (h *Holder) CheckWrite(topic string, mutations []gossipstate.Mutation) error {
-	a := &h.access
-	if err := h.CheckRetiring(topic, mutations); err != nil || a.list == nil {
+func (v *View) CheckWrite(topic string, mutations []gossipstate.Mutation) error {
+	a := &v.access
+	if err := v.CheckRetiring(topic, mutations); err != nil || a.list == nil {
 		return err
 	}
 	for i := range mutations {
 		key := mutations[i].Key
 		if a.list.ReadOnly(a.self) && !allowedReadOnly(topic, &mutations[i]) {
-			return &ForbiddenError{Key: key, ReadOnly: true, Reader: h.Reads()}
+			return &ForbiddenError{Key: key, ReadOnly: true, Reader: v.Reads()}
 		}
 		removes := mutations[i].Delete || mutations[i].Withdraw
 		if !removes && public.Excludes(key) && a.list.Publishes(topic) {
@@ -138,8 +138,8 @@ func (a *accessControl) affectedBy(owner gossipstate.ID, result *gossipstate.Res
 
 // GrantedSince returns the other owners that the list grants membership and that were not members under old. It returns none if this
 // node held no list before, because every member would be new.
-func (h *Holder) GrantedSince(old *gossipstate.Access) (owners []gossipstate.ID) {
-	a := &h.access
+func (v *View) GrantedSince(old *gossipstate.Access) (owners []gossipstate.ID) {
+	a := &v.access
 	if !old.Held() {
 		return nil
 	}
@@ -211,16 +211,16 @@ func (s *Sync) NewerLists(theirs []wire.Want) (send []wire.Want) {
 }
 
 // Admitted reports whether the access list, if any, names this node, and its peers do not refuse it.
-func (h *Holder) Admitted() bool {
-	switch list := h.access.list; {
-	case h.IsRefused():
+func (v *View) Admitted() bool {
+	switch list := v.access.list; {
+	case v.IsRefused():
 		return false
 	case list == nil:
 		return true
-	case h.Me.Published && list.Forgotten(h.Self, h.Me.Generation):
+	case v.Me.Published && list.Forgotten(v.Self, v.Me.Generation):
 		return false
 	default:
-		return list.Member(h.Self)
+		return list.Member(v.Self)
 	}
 }
 
@@ -280,7 +280,7 @@ func (h *Holder) syncEndsRefusal(peer wire.ID) bool {
 }
 
 // IsRefused reports whether the network refuses this node.
-func (h *Holder) IsRefused() bool { return h.access.refused }
+func (v *View) IsRefused() bool { return v.access.refused }
 
 func (h *Holder) setRefused(refused bool) {
 	if refused == h.access.refused {

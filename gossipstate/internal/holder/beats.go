@@ -92,20 +92,20 @@ func (h *Holder) PublishAccusations(changes []gossipstate.Mutation, now time.Tim
 }
 
 // Age returns the time since owner's last proof of life, which is 0 for this node.
-func (h *Holder) Age(owner gossipstate.ID) time.Duration {
-	if owner == h.Self {
+func (v *View) Age(owner gossipstate.ID) time.Duration {
+	if owner == v.Self {
 		return 0
 	}
-	heard := h.Live.Heard(owner)
+	heard := v.Live.Heard(owner)
 	if heard.IsZero() {
-		return h.AssumedAge()
+		return v.AssumedAge()
 	}
-	return max(0, h.env.Now().Sub(heard))
+	return max(0, v.env.Now().Sub(heard))
 }
 
 // AssumedAge is the age used for an owner whose last proof of life is unknown. Such an owner is not forgotten at once, but sooner
 // than one that was just heard from.
-func (h *Holder) AssumedAge() time.Duration { return h.cfg.Liveness.ForgetAfter / 2 }
+func (v *View) AssumedAge() time.Duration { return v.cfg.Liveness.ForgetAfter / 2 }
 
 // BeatPollEvery is how often a follower asks which members are still alive. The answer takes 600 bytes per member. Guess: it is short
 // compared with ForgetAfter, and less than policy.EstablishedAfter.

@@ -21,11 +21,11 @@ const (
 )
 
 // Empty reports whether the node has never had the state of a topic.
-func (h *Holder) Empty(topic string) bool {
-	if h.Reads() {
-		return !h.reader.HasFetched(topic) && h.topics[topic].items.Len() == 0
+func (v *View) Empty(topic string) bool {
+	if v.Reads() {
+		return !v.reader.HasFetched(topic) && v.topics[topic].items.Len() == 0
 	}
-	return h.Contact.Report(topic) == contact.Empty
+	return v.Contact.Report(topic) == contact.Empty
 }
 
 // startContact makes the first decision. The store must have been loaded, and no peer heard yet.

@@ -30,8 +30,8 @@ func (h *Holder) noteEquivocation(tt *Topic, owner gossipstate.ID, e *gossipstat
 }
 
 // Flagged reports whether there is a proof against owner on any topic. Its updates are then fetched only by periodic syncs.
-func (h *Holder) Flagged(owner gossipstate.ID) bool {
-	for _, tt := range h.all {
+func (v *View) Flagged(owner gossipstate.ID) bool {
+	for _, tt := range v.all {
 		if tt.Evidence.Has(owner) {
 			return true
 		}

@@ -19,13 +19,13 @@ import (
 const publicListsRecord = "public-lists"
 
 // Reads reports whether this node is a reader.
-func (h *Holder) Reads() bool { return h.reads }
+func (v *View) Reads() bool { return v.reads }
 
 // MayRead reports whether this node is a reader or can become one. A node that has been a member cannot, so that its
 // removal stays visible as a fault.
-func (h *Holder) MayRead() bool {
-	list := h.access.list
-	return h.Reads() || (h.cfg.MayRead && list != nil && !list.Held() && !list.Authority(h.Self))
+func (v *View) MayRead() bool {
+	list := v.access.list
+	return v.Reads() || (v.cfg.MayRead && list != nil && !list.Held() && !list.Authority(v.Self))
 }
 
 func (h *Holder) follows() bool { return h.cfg.Follower || h.Reads() }
@@ -127,8 +127,8 @@ func (s *Sync) UsePublicLists() []string {
 }
 
 // readsTopic reports whether this node is a reader, and may have the topic. On members it has the public lists.
-func (h *Holder) readsTopic(name string) bool {
-	return h.Reads() && (name == wire.Members || h.access.list.Publishes(name))
+func (v *View) readsTopic(name string) bool {
+	return v.Reads() && (name == wire.Members || v.access.list.Publishes(name))
 }
 
 // FeedFetched records that a reader has all that the peer holds of topics.
@@ -145,8 +145,8 @@ func (s *Sync) FeedFetched(topics []string) {
 }
 
 // HasRead reports whether this node is a reader, and has fetched each of its published topics.
-func (h *Holder) HasRead() bool {
-	return h.Reads() && !slices.ContainsFunc(h.names, func(name string) bool {
-		return h.readsTopic(name) && !h.reader.HasFetched(name)
+func (v *View) HasRead() bool {
+	return v.Reads() && !slices.ContainsFunc(v.names, func(name string) bool {
+		return v.readsTopic(name) && !v.reader.HasFetched(name)
 	})
 }

@@ -34,11 +34,11 @@ func (h *Holder) SealAccess(now time.Time) {
 }
 
 // ExcludedKey returns a key that keeps this node from serving topic to readers, or "".
-func (h *Holder) ExcludedKey(topic string) string {
-	if !slices.Contains(h.names[1:], topic) {
+func (v *View) ExcludedKey(topic string) string {
+	if !slices.Contains(v.names[1:], topic) {
 		return ""
 	}
-	return public.ExcludedKey(h.topics[topic].State)
+	return public.ExcludedKey(v.topics[topic].State)
 }
 
 // servedState returns what a reader gets under a topic's name, or nil. For members that is the public lists.

@@ -29,9 +29,9 @@ type SlowLink struct {
 }
 
 // SlowLinks returns the slow links, sorted by peer.
-func (h *Holder) SlowLinks(now time.Time) (slow []SlowLink) {
-	for _, peer := range slices.SortedFunc(maps.Keys(h.links), wire.ID.Compare) {
-		if l := h.links[peer].slow; now.Sub(l.Last) < slowLinkFor {
+func (v *View) SlowLinks(now time.Time) (slow []SlowLink) {
+	for _, peer := range slices.SortedFunc(maps.Keys(v.links), wire.ID.Compare) {
+		if l := v.links[peer].slow; now.Sub(l.Last) < slowLinkFor {
 			slow = append(slow, l)
 		}
 	}
@@ -101,12 +101,12 @@ func (s *Sync) isSlowDownload(now time.Time) bool {
 }
 
 // downloadsBefore returns the slow downloads that have precedence over s, which may be nil.
-func (h *Holder) downloadsBefore(s *Sync) (earlier []*transfer) {
-	for _, d := range h.downloads {
+func (v *View) downloadsBefore(s *Sync) (earlier []*transfer) {
+	for _, d := range v.downloads {
 		if d == s {
 			break
 		}
-		if d.isSlowDownload(h.env.Now()) {
+		if d.isSlowDownload(v.env.Now()) {
 			earlier = append(earlier, &d.transfer)
 		}
 	}
@@ -117,12 +117,12 @@ func (s *Sync) isInitiator() bool { return s != nil && s.views == nil && !s.List
 
 // catchesUpElsewhere reports whether a session other than s, which may be nil, is about to bring all that this node lacks.
 // Between two turns, that is the next sync that this node starts.
-func (h *Holder) catchesUpElsewhere(s *Sync) bool {
+func (v *View) catchesUpElsewhere(s *Sync) bool {
 	switch {
-	case !h.lastDownload.Running(h.env.Now()), h.Contact.AllCurrent():
+	case !v.lastDownload.Running(v.env.Now()), v.Contact.AllCurrent():
 		return false
-	case s.isInitiator(), slices.Contains(h.downloads, s):
-		return len(h.downloadsBefore(s)) > 0
+	case s.isInitiator(), slices.Contains(v.downloads, s):
+		return len(v.downloadsBefore(s)) > 0
 	}
 	return true
 }

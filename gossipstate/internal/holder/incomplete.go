@@ -37,7 +37,7 @@ func (h *Holder) reportIncomplete(topic string) contact.State {
 }
 
 // ExceedsLimits reports whether a member has a copy on topic that is too large for this node's limits.
-func (h *Holder) ExceedsLimits(topic string) bool { return h.IsMember(h.topics[topic].withheldBy) }
+func (v *View) ExceedsLimits(topic string) bool { return v.IsMember(v.topics[topic].withheldBy) }
 
 // withholdsFrom reports whether any copy on topic exceeds the limits of peer.
 func (h *Holder) withholdsFrom(peer wire.ID, topic string) bool {

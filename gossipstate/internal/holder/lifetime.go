@@ -75,14 +75,14 @@ func (h *Holder) startLifetime(now time.Time) {
 }
 
 // LifetimePeer returns what a member has published about itself.
-func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
-	if h.Reads() {
+func (v *View) LifetimePeer(member wire.ID) lifetime.Peer {
+	if v.Reads() {
 		return lifetime.Peer{ListsTopics: true, Reviews: true, Settles: true} // as is every member that serves readers
 	}
-	lists := h.Lists.List(member) != nil
-	process, _ := h.Members().State.Item(member)
-	behind := h.Members().State.GetOwned(member, keyBehind)
-	advertised := h.Described(member, limits.Key)
+	lists := v.Lists.List(member) != nil
+	process, _ := v.Members().State.Item(member)
+	behind := v.Members().State.GetOwned(member, keyBehind)
+	advertised := v.Described(member, limits.Key)
 	reviews := lists && limits.HasFeature(advertised, limits.Reviews)
 	announces := func(suffix string) bool {
 		return behind.Live() && string(behind.Entry.Value) == behindValue(process.Generation, suffix)
@@ -90,7 +90,7 @@ func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
 	unstored := announces("")
 	return lifetime.Peer{
 		ListsTopics: lists, Reviews: reviews, Settles: reviews || (lists && limits.HasFeature(advertised, limits.Settles)),
-		Behind: unstored || len(h.Described(member, memory.KeyFull)) > 0, Unstored: unstored, NoRoom: announces(noRoomSuffix),
+		Behind: unstored || len(v.Described(member, memory.KeyFull)) > 0, Unstored: unstored, NoRoom: announces(noRoomSuffix),
 	}
 }
 

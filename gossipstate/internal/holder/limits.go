@@ -12,8 +12,8 @@ import (
 )
 
 // limitsOf returns the limits that a member advertises.
-func (h *Holder) limitsOf(member gossipstate.ID) wire.Limits {
-	return limits.Parse(h.Described(member, limits.Key))
+func (v *View) limitsOf(member gossipstate.ID) wire.Limits {
+	return limits.Parse(v.Described(member, limits.Key))
 }
 
 // networkLimits caches the smallest limits among the members that are neither dead nor have left.
@@ -27,45 +27,45 @@ type networkLimits struct {
 }
 
 // advertisedLimits yields the value of limits.Key of each running member that may write, sorted by member.
-func (h *Holder) advertisedLimits(yield func(wire.ID, []byte) bool) {
-	for _, item := range h.Members().State.Items() {
-		if h.access.list.ReadOnly(item.Owner) || IsGone(h.Live.Status(item.Owner)) {
+func (v *View) advertisedLimits(yield func(wire.ID, []byte) bool) {
+	for _, item := range v.Members().State.Items() {
+		if v.access.list.ReadOnly(item.Owner) || IsGone(v.Live.Status(item.Owner)) {
 			continue
 		}
-		if !yield(item.Owner, h.Described(item.Owner, limits.Key)) {
+		if !yield(item.Owner, v.Described(item.Owner, limits.Key)) {
 			return
 		}
 	}
 }
 
 // NetworkLimits returns the smallest limits among the members, and the members whose limits are below this node's, sorted.
-func (h *Holder) NetworkLimits() (smallest wire.Limits, limiting []wire.ID) {
-	n, members := &h.limits, h.Members().items.Len()
-	if n.seq != h.membership || n.members != members {
-		n.seq, n.members = h.membership, members
-		n.smallest, n.limiting = limits.Smallest(h.Self, h.acceptedLimits(), h.advertisedLimits)
+func (v *View) NetworkLimits() (smallest wire.Limits, limiting []wire.ID) {
+	n, members := &v.limits, v.Members().items.Len()
+	if n.seq != v.membership || n.members != members {
+		n.seq, n.members = v.membership, members
+		n.smallest, n.limiting = limits.Smallest(v.Self, v.acceptedLimits(), v.advertisedLimits)
 	}
 	return n.smallest, n.limiting
 }
 
 // Quota returns the size up to which this node's state on a topic may grow.
-func (h *Holder) Quota(tt *Topic) wire.Limits {
+func (v *View) Quota(tt *Topic) wire.Limits {
 	if tt.Name == wire.Members || len(tt.salvaged) > wire.MaxEntries || SizeOf(tt.salvaged) > wire.MaxBytes {
 		return tt.Domain.Limits() // salvaged entries were accepted once, and must not be lost because a member has joined since
 	}
-	if h.cfg.Quota != (wire.Limits{}) {
-		return h.cfg.Quota
+	if v.cfg.Quota != (wire.Limits{}) {
+		return v.cfg.Quota
 	}
-	smallest, _ := h.NetworkLimits()
+	smallest, _ := v.NetworkLimits()
 	return smallest
 }
 
 // ExceedsPeer reports whether a member would reject the state under d as too large, which would end its sync.
-func (h *Holder) ExceedsPeer(d *gossipstate.Digest, member gossipstate.ID) bool {
+func (v *View) ExceedsPeer(d *gossipstate.Digest, member gossipstate.ID) bool {
 	if wire.BaseLimits().Allow(d) {
 		return false
 	}
-	return member != d.Owner && h.IsMember(member) && !h.limitsOf(member).Allow(d)
+	return member != d.Owner && v.IsMember(member) && !v.limitsOf(member).Allow(d)
 }
 
 // checkStoredOwn returns an error if this node's stored state on tt exceeds its limits. The state would otherwise be discarded as damaged.
@@ -79,7 +79,7 @@ func (tt *Topic) checkStoredOwn(signed wire.SignedDigest) error {
 }
 
 // acceptedLimits returns the largest state that this node accepts of one owner on a topic other than members.
-func (h *Holder) acceptedLimits() wire.Limits { return wire.Domain{Large: h.cfg.Large}.Limits() }
+func (v *View) acceptedLimits() wire.Limits { return wire.Domain{Large: v.cfg.Large}.Limits() }
 
 // Own returns this node's part of the topic.
 func (tt *Topic) Own() limits.Namespace {

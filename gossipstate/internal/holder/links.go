@@ -50,12 +50,12 @@ func (h *Holder) RemoveLink(l *Link) {
 	l.DropSketches()
 }
 
-// View returns the input of the decisions in package policy.
-func (h *Holder) View(now time.Time) policy.View {
-	v := h.view
-	v.Now, v.Peers = now, h.Peers
-	v.CatchingUp, v.Downloading = h.catchesUpElsewhere(nil), len(h.downloadsBefore(nil)) > 0
-	return v
+// PolicyView returns the input of the decisions in package policy.
+func (v *View) PolicyView(now time.Time) policy.View {
+	p := v.policyView
+	p.Now, p.Peers = now, v.Peers
+	p.CatchingUp, p.Downloading = v.catchesUpElsewhere(nil), len(v.downloadsBefore(nil)) > 0
+	return p
 }
 
 // randomLink returns a random link that takes syncs and satisfies ok, or nil.
@@ -107,11 +107,11 @@ func (h *Holder) SyncEnded(l *Link, s *Sync, ok, refused bool, now time.Time) (r
 		l.noteSynced(s.ours, now)
 		h.syncedFully(now)
 	}
-	return h.Syncs.Done(h.View(now), l.Peer, result)
+	return h.Syncs.Done(h.PolicyView(now), l.Peer, result)
 }
 
 // HasSynced reports whether a sync of all topics has ended well, whichever side began it.
-func (h *Holder) HasSynced() bool { return h.recovery.synced }
+func (v *View) HasSynced() bool { return v.recovery.synced }
 
 // noteSynced records a complete sync of topics. l may be nil.
 func (l *Link) noteSynced(topics []wire.SyncSummary, now time.Time) {
@@ -140,7 +140,7 @@ func (h *Holder) requestPull(tt *Topic, owner gossipstate.ID, from gossipstate.I
 		h.count(countPull, "flagged") // periodic syncs fetch what it signs
 		return false
 	}
-	if !h.pulls.Request(h.View(h.env.Now()), tt.Key(owner), from, due) {
+	if !h.pulls.Request(h.PolicyView(h.env.Now()), tt.Key(owner), from, due) {
 		h.count(countPull, "refused")
 		return false
 	}
@@ -158,7 +158,7 @@ func (h *Holder) Pulls() *policy.Pulls { return h.pulls }
 
 // PullsDue returns the pulls to start now.
 func (h *Holder) PullsDue(now time.Time) (due []Pull) {
-	v := h.View(now)
+	v := h.PolicyView(now)
 	v.Lacks = func(k policy.Key) bool { return h.Lists.Lacks(k.Owner, k.Topic) }
 	v.Arriving = func(k policy.Key) bool { return h.fetchesElsewhere(nil, k) }
 	for _, a := range h.pulls.Due(v) {

@@ -54,19 +54,19 @@ func MaxFieldSize(key string) int {
 }
 
 // Described returns owner's value of key on the members topic, or nil if there is none or it exceeds the key's size limit.
-func (h *Holder) Described(owner gossipstate.ID, key string) []byte {
-	if rec := h.Members().State.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= MaxFieldSize(key) {
+func (v *View) Described(owner gossipstate.ID, key string) []byte {
+	if rec := v.Members().State.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= MaxFieldSize(key) {
 		return rec.Entry.Value
 	}
 	return nil
 }
 
 // DescriptionChanges returns the mutations that publish the given fields and this node's limits. An empty value removes a field.
-func (h *Holder) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate.Mutation {
+func (v *View) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
-	advertised := gossipstate.Mutation{Key: limits.Key, Value: limits.Encode(h.acceptedLimits(), h.cfg.KeepsKeys, h.cfg.MaxMemory)}
+	advertised := gossipstate.Mutation{Key: limits.Key, Value: limits.Encode(v.acceptedLimits(), v.cfg.KeepsKeys, v.cfg.MaxMemory)}
 	for _, m := range append(fields, advertised) {
-		rec := h.Members().State.GetOwned(h.Self, m.Key)
+		rec := v.Members().State.GetOwned(v.Self, m.Key)
 		switch {
 		case len(m.Value) == 0 && rec.Live():
 			mutations = append(mutations, gossipstate.Mutation{Key: m.Key, Delete: true})
@@ -78,44 +78,44 @@ func (h *Holder) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate
 }
 
 // NameOf returns the name that owner's invite gave it, or else the one that it publishes.
-func (h *Holder) NameOf(owner gossipstate.ID) string {
-	if list := h.access.list; list != nil && list.FixedName(owner) != "" {
+func (v *View) NameOf(owner gossipstate.ID) string {
+	if list := v.access.list; list != nil && list.FixedName(owner) != "" {
 		return list.FixedName(owner)
 	}
-	return string(h.Described(owner, KeyName))
+	return string(v.Described(owner, KeyName))
 }
 
 // NameTaken reports whether the access list gives name to another than owner.
-func (h *Holder) NameTaken(owner gossipstate.ID, name string) bool {
-	if h.access.list == nil {
+func (v *View) NameTaken(owner gossipstate.ID, name string) bool {
+	if v.access.list == nil {
 		return false
 	}
-	holder, held := h.access.list.NameHolder(name)
+	holder, held := v.access.list.NameHolder(name)
 	return held && holder != owner
 }
 
 // MembershipVersion returns a number that changes whenever the members, their statuses or their topics may have.
-func (h *Holder) MembershipVersion() uint64 {
-	if h.Lists.ExpireHellos(func(peer wire.ID) bool { return h.links[peer] != nil }) {
-		h.membership++
+func (v *View) MembershipVersion() uint64 {
+	if v.Lists.ExpireHellos(func(peer wire.ID) bool { return v.links[peer] != nil }) {
+		v.membership++
 	}
-	return h.membership
+	return v.membership
 }
 
 // IsMember reports whether this node holds a copy of owner on the members topic. A reader has no such copies, and goes
 // by the access list.
-func (h *Holder) IsMember(owner gossipstate.ID) bool {
-	if h.Reads() && owner != h.Self {
-		return h.access.list != nil && h.access.list.Member(owner) // there is no list while the store is loaded
+func (v *View) IsMember(owner gossipstate.ID) bool {
+	if v.Reads() && owner != v.Self {
+		return v.access.list != nil && v.access.list.Member(owner) // there is no list while the store is loaded
 	}
-	_, _, held := h.Members().State.Digest(owner)
+	_, _, held := v.Members().State.Digest(owner)
 	return held
 }
 
 // IsAuthority reports whether owner is currently an authority of the network. An authority is never forgotten, however long it is
 // silent, because its access list stays in force.
-func (h *Holder) IsAuthority(owner gossipstate.ID) bool {
-	return h.access.list != nil && h.access.list.Authority(owner)
+func (v *View) IsAuthority(owner gossipstate.ID) bool {
+	return v.access.list != nil && v.access.list.Authority(owner)
 }
 
 // isNewOwner reports whether owner is subject to the rate limit on new owners.
@@ -124,8 +124,8 @@ func (h *Holder) isNewOwner(owner gossipstate.ID) bool {
 }
 
 // Established reports whether owner has priority over new owners; see policy.Admission.Established. This node itself always has.
-func (h *Holder) Established(owner gossipstate.ID) bool {
-	return owner == h.Self || h.Admission.Established(h.Live.Lived(owner), h.env.Now())
+func (v *View) Established(owner gossipstate.ID) bool {
+	return owner == v.Self || v.Admission.Established(v.Live.Lived(owner), v.env.Now())
 }
 
 // noteGone records on each topic whether member can still remove its own entries there.
@@ -138,15 +138,15 @@ func (h *Holder) noteGone(member gossipstate.ID, now time.Time) {
 }
 
 // GoneFrom reports whether member is dead, has left the network, or runs without the topic.
-func (h *Holder) GoneFrom(member gossipstate.ID, topic string) bool {
-	status := h.Live.Status(member)
-	return IsGone(status) || (status == liveness.Alive || status == liveness.Suspect) && h.Lists.Lacks(member, topic)
+func (v *View) GoneFrom(member gossipstate.ID, topic string) bool {
+	status := v.Live.Status(member)
+	return IsGone(status) || (status == liveness.Alive || status == liveness.Suspect) && v.Lists.Lacks(member, topic)
 }
 
 // LiveHolders returns the other members that are alive and hold topic or may hold it, sorted.
-func (h *Holder) LiveHolders(topic string, now time.Time) (holders []gossipstate.ID) {
-	for _, m := range h.Live.Members(now) {
-		if m.Owner != h.Self && m.Status == liveness.Alive && !h.Lists.Lacks(m.Owner, topic) {
+func (v *View) LiveHolders(topic string, now time.Time) (holders []gossipstate.ID) {
+	for _, m := range v.Live.Members(now) {
+		if m.Owner != v.Self && m.Status == liveness.Alive && !v.Lists.Lacks(m.Owner, topic) {
 			holders = append(holders, m.Owner)
 		}
 	}
@@ -154,12 +154,12 @@ func (h *Holder) LiveHolders(topic string, now time.Time) (holders []gossipstate
 }
 
 // Confirmers returns the live holders that can be relied on to keep a topic's state: those that are not read-only.
-func (h *Holder) Confirmers(topic string, now time.Time) []gossipstate.ID {
-	return slices.DeleteFunc(h.LiveHolders(topic, now), h.access.list.ReadOnly)
+func (v *View) Confirmers(topic string, now time.Time) []gossipstate.ID {
+	return slices.DeleteFunc(v.LiveHolders(topic, now), v.access.list.ReadOnly)
 }
 
 // WithTopicList adds this node's list of topics to other changes of its state on members, unless the published one stays valid.
-func (h *Holder) WithTopicList(changes []gossipstate.Mutation) []gossipstate.Mutation {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(h.topics)), func(name string) bool { return h.topics[name].Phase == TopicLeft })
-	return h.Lists.WithOwn(changes, names)
+func (v *View) WithTopicList(changes []gossipstate.Mutation) []gossipstate.Mutation {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(v.topics)), func(name string) bool { return v.topics[name].Phase == TopicLeft })
+	return v.Lists.WithOwn(changes, names)
 }

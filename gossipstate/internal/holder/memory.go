@@ -93,8 +93,8 @@ func (h *Holder) shrink() {
 }
 
 // Capacity returns how many new owners the topic would admit now.
-func (h *Holder) Capacity(tt *Topic, now time.Time) int {
-	return h.Admission.Capacity(h.Memory.Occupancy(tt.Name), now)
+func (v *View) Capacity(tt *Topic, now time.Time) int {
+	return v.Admission.Capacity(v.Memory.Occupancy(tt.Name), now)
 }
 
 // spareMemory implements lifetime.Node.Spare.

@@ -43,10 +43,10 @@ type FullMember struct {
 }
 
 // RefusingMembers lists the running members that refuse this node's state, sorted by owner.
-func (h *Holder) RefusingMembers() (members []FullMember) {
-	for owner, limit := range h.reports.Refusing {
-		if status := h.Live.Status(owner); status == liveness.Alive || status == liveness.Suspect {
-			members = append(members, FullMember{ID: owner, Name: string(h.Described(owner, KeyName)), Limit: limit})
+func (v *View) RefusingMembers() (members []FullMember) {
+	for owner, limit := range v.reports.Refusing {
+		if status := v.Live.Status(owner); status == liveness.Alive || status == liveness.Suspect {
+			members = append(members, FullMember{ID: owner, Name: string(v.Described(owner, KeyName)), Limit: limit})
 		}
 	}
 	return members
@@ -79,10 +79,10 @@ func (h *Holder) warnOfMemory(lacking []gossipstate.ID, now time.Time) {
 }
 
 // LackingOwners lists the owners whose newest state this node lacks because it does not fit, the longest-lived first.
-func (h *Holder) LackingOwners(now time.Time) (owners []gossipstate.ID) {
-	return h.Memory.LackingOwners(func(topic string, d *gossipstate.Digest) bool {
-		why := h.Refusal(h.topics[topic], &wire.Update{Digest: *d}, Arrival{}, now)
-		return (why != "" && why != lifetime.Obsolete) || h.Life.IsDropped(topic, d)
+func (v *View) LackingOwners(now time.Time) (owners []gossipstate.ID) {
+	return v.Memory.LackingOwners(func(topic string, d *gossipstate.Digest) bool {
+		why := v.Refusal(v.topics[topic], &wire.Update{Digest: *d}, Arrival{}, now)
+		return (why != "" && why != lifetime.Obsolete) || v.Life.IsDropped(topic, d)
 	}, now)
 }
 

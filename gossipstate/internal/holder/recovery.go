@@ -310,9 +310,9 @@ func (h *Holder) releaseRumors(now time.Time) {
 }
 
 // RecoveryBlocked returns why lost writes cannot be merged, or nil if none are waiting.
-func (h *Holder) RecoveryBlocked() (err error) {
-	for _, name := range h.names {
-		if blocked := h.recovery.blocked[name]; blocked != nil {
+func (v *View) RecoveryBlocked() (err error) {
+	for _, name := range v.names {
+		if blocked := v.recovery.blocked[name]; blocked != nil {
 			err = errors.Join(err, fmt.Errorf("topic %q: %w", name, blocked))
 		}
 	}

@@ -122,10 +122,10 @@ func (h *Holder) visitHolders(now time.Time) {
 }
 
 // UnreachedHolders returns, sorted, the live members that still hold this node's lost writes after several attempts to fetch them.
-func (h *Holder) UnreachedHolders() []gossipstate.ID {
+func (v *View) UnreachedHolders() []gossipstate.ID {
 	var peers []gossipstate.ID
-	for member, visit := range h.recovery.holders {
-		if visit.backoff > 2*policy.PullBackoffMin && h.Live.Status(member) == liveness.Alive {
+	for member, visit := range v.recovery.holders {
+		if visit.backoff > 2*policy.PullBackoffMin && v.Live.Status(member) == liveness.Alive {
 			peers = append(peers, member)
 		}
 	}

@@ -32,4 +32,4 @@ func (c *rollbackCheck) received(topic string, d *gossipstate.Digest, first goss
 }
 
 // RolledBack reports whether a peer has proved that.
-func (h *Holder) RolledBack() bool { return h.rollback.found }
+func (v *View) RolledBack() bool { return v.rollback.found }

@@ -79,17 +79,17 @@ func (tt *Topic) Signed(key string, owner gossipstate.ID) gossipstate.Record {
 }
 
 // Topic returns a topic, which may have been left, or nil if this process has never been on it.
-func (h *Holder) Topic(name string) *Topic { return h.topics[name] }
+func (v *View) Topic(name string) *Topic { return v.topics[name] }
 
 // Members returns the topic on which nodes describe themselves.
-func (h *Holder) Members() *Topic { return h.all[0] }
+func (v *View) Members() *Topic { return v.all[0] }
 
 // UserTopics returns the topics other than "members".
-func (h *Holder) UserTopics() []*Topic {
-	names := h.names[1:]
+func (v *View) UserTopics() []*Topic {
+	names := v.names[1:]
 	all := make([]*Topic, 0, len(names))
 	for _, name := range names {
-		all = append(all, h.topics[name])
+		all = append(all, v.topics[name])
 	}
 	return all
 }

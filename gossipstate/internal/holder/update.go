@@ -79,14 +79,14 @@ func (h *Holder) Receive(tt *Topic, v *wire.Verified, a Arrival, now time.Time) 
 }
 
 // Refusal returns the reason to ignore another owner's update, or "" if there is none. u may lack its entries.
-func (h *Holder) Refusal(tt *Topic, u *wire.Update, a Arrival, now time.Time) string {
+func (v *View) Refusal(tt *Topic, u *wire.Update, a Arrival, now time.Time) string {
 	switch owner := u.Digest.Owner; {
 	case owner.Weak():
 		return "bad_identity"
-	case a.lists && !h.IsAuthority(owner):
+	case a.lists && !v.IsAuthority(owner):
 		return "not_authority"
 	}
-	return h.Life.Refusal(tt.Name, u, a.forLifetime(), now)
+	return v.Life.Refusal(tt.Name, u, a.forLifetime(), now)
 }
 
 // apply applies an admitted update, and starts a pull or a recovery pull if it does not fit the held copy.
