@@ -35,7 +35,8 @@
 // # What is written twice
 //
 // Package replica blocks on I/O and this package is driven by events. Each therefore has its own code that moves frames and
-// publishes rumors. A test in package replica runs one scenario on both and compares keys, values and member statuses.
+// publishes changes, but both take the order of a sync from package syncer. A test in package replica runs one scenario on both,
+// and compares keys, values and member statuses.
 //
 // # What is not modelled
 //
@@ -62,5 +63,5 @@
 //   - No two processes share an identity at the same time. Faulty nodes only accuse falsely, or replay rumors and beats.
 //
 // There are two topics, and no history, export or import. Only this package's own tests use an access list, watches, small memory
-// budgets, full disks, and nodes that lack a topic.
+// budgets, full disks, readers, grouped commits, and nodes that join or leave a topic.
 package sim

@@ -1,4 +1,8 @@
-// This file keeps the same state from crossing a slow link several times. None of it applies to fast transfers.
+// This file keeps the same state from crossing a slow link several times.
+//
+// A node syncs with several peers at once. If its own link is slow, each of those sessions would download the same copies, and
+// all would take that much longer. The oldest slow download therefore has precedence, and other sessions skip what it is fetching.
+// In the other direction, policy.Uplink limits how many peers are sent a large write at once. Fast transfers are not affected.
 
 package holder
 
@@ -13,7 +17,8 @@ import (
 )
 
 const (
-	// A link is reported as slow for slowLinkFor after a transfer of half a turn below slowLinkRate, which is 1 Mbit/s.
+	// A link counts as slow if a transfer has stayed below slowLinkRate (1 Mbit/s, in bytes a second) for half of
+	// policy.TransferTurn. It is then reported for slowLinkFor.
 	slowLinkRate = 125_000
 	slowLinkFor  = 5 * time.Minute
 )
@@ -52,8 +57,9 @@ func (t *transfer) showsSlowLink() bool {
 	return !t.starved && t.flow.Duration() >= policy.TransferTurn/2 && t.flow.Rate() < slowLinkRate
 }
 
-// Flowed reports the progress of a transfer. The driver need not report one that ends within a fraction of a second. It must
-// call FlowEnded for the others. The error is ErrFetching.
+// Flowed records the progress of a transfer. The driver may skip transfers that end within a fraction of a second, and
+// must call FlowEnded after all others. Flowed returns ErrFetching if the session must end, because an older one is
+// downloading the same state.
 func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	h, t := s.h, &s.transfer
 	if t.ended {
@@ -86,8 +92,10 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 // FlowEnded reports the end of a transfer.
 func (s *Sync) FlowEnded() { s.transfer.ended = true }
 
-// isSlowDownload reports whether other sessions leave to s what it is receiving. In an open network a peer could use that to
-// keep others from helping, so it gets one turn, and only if this node has chosen it or is starting.
+// isSlowDownload reports whether s is a slow download that has precedence over later sessions.
+//
+// In an open network, a hostile peer could send slowly on purpose to keep the node from fetching elsewhere. There the
+// precedence lasts only for a short time, and only if this node has opened the session or has just started.
 func (s *Sync) isSlowDownload(now time.Time) bool {
 	switch t := &s.transfer; {
 	case t.ended, t.sending, !t.flow.Slow(), !t.flow.Running(now):
@@ -115,8 +123,9 @@ func (v *View) downloadsBefore(s *Sync) (earlier []*transfer) {
 
 func (s *Sync) isInitiator() bool { return s != nil && s.views == nil && !s.Lists }
 
-// catchesUpElsewhere reports whether a session other than s, which may be nil, is about to bring all that this node lacks.
-// Between two turns, that is the next sync that this node starts.
+// catchesUpElsewhere reports whether the node is catching up over a slow link in a session other than s, which may be
+// nil. A long download consists of several consecutive syncs. Between two of them, the next sync that this node opens
+// has precedence.
 func (v *View) catchesUpElsewhere(s *Sync) bool {
 	switch {
 	case !v.lastDownload.Running(v.env.Now()), v.Contact.AllCurrent():

@@ -1,4 +1,8 @@
-// This file publishes this node at its start, and handles digests of its own identity that come from peers.
+// This file chooses this node's generation, and signs its first digests.
+//
+// Peers replace an owner's state only with one of a higher generation or version. Each process must therefore sign with a
+// generation above that of every earlier process with the same key. The store normally guarantees that. If the store has been
+// lost or copied, the node learns of the higher generation from a peer, and raises its own.
 
 package holder
 
@@ -88,8 +92,8 @@ func (h *Holder) PublishTopics(now time.Time) error {
 	return nil
 }
 
-// renew signs this node's states from earlier generations again, so that all topics show the same generation. What
-// the disk does not take is left to retryDisk.
+// renew signs the states that this node has from earlier generations again, so that all topics show the same
+// generation. If a topic cannot be stored, retryDisk tries it again later.
 func (h *Holder) renew(now time.Time) error {
 	for _, name := range h.names {
 		tt := h.topics[name]
@@ -111,9 +115,10 @@ func (h *Holder) retryDisk(now time.Time) {
 	}
 }
 
+// renewTopic signs this node's state on one topic with the current generation.
 func (h *Holder) renewTopic(tt *Topic, now time.Time) error {
 	held, _, ok := tt.State.Digest(h.Self)
-	if ok || h.Life.Returned() { // otherwise a peer may still give the copy back
+	if ok || h.Life.Returned() { // otherwise a peer may still have the undamaged copy
 		if err := h.SignSalvaged(tt, now); err != nil {
 			return err
 		}
@@ -129,7 +134,8 @@ func (h *Holder) renewTopic(tt *Topic, now time.Time) error {
 			return err
 		}
 	}
-	_ = h.CommitDecided(h.Life.Expiry(tt.Name, now), now) // at once: peers have hidden these keys while this node was gone
+	// Peers hid this node's expired keys while it was down. Delete them now, so that they do not reappear.
+	_ = h.CommitDecided(h.Life.Expiry(tt.Name, now), now)
 	return nil
 }
 
@@ -177,15 +183,17 @@ func heldGeneration(topics map[string]*Topic) gossipstate.Generation {
 
 // receiveOwn handles an update that carries this node's own signature, after the node has published itself.
 //
-//   - A state that its own includes is an echo, unless it is a second history under the same version.
-//   - One of its generation or a later one was signed by another process with this key, or by this node before it lost its store
-//     and its clock went back. The node moves above it, unless the other process runs.
-//   - A state that it lacks becomes its own on a topic where it has nothing, and is merged on any other.
+//   - Usually the update is an echo of a state that this node has, and is dropped.
+//   - An update of this generation or a later one comes from another process with this key, or from before this node lost its
+//     store. The node then raises its generation, or stops writing: see moveAbove.
+//   - An update with writes that this node has lost is recovered. If the node has no state on the topic, it takes the update as
+//     its state. Otherwise it merges the two.
 func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, signed, ok := tt.State.Digest(h.Self)
 	forked := ok && gossipstate.Contradict(d, &held)
-	if ok && d.Compare(&held) <= 0 && !forked && !tt.Lacks(d.Generation, d.Version) || h.Me.Conflict {
+	isIncluded := ok && d.Compare(&held) <= 0 && !tt.Lacks(d.Generation, d.Version)
+	if isEcho := isIncluded && !forked; isEcho || h.Me.Conflict {
 		h.count(countDropped, "stale")
 		return gossipstate.Stale, nil
 	}
@@ -205,13 +213,20 @@ func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Tim
 			return outcome, err
 		}
 	}
-	if err := h.renew(now); err != nil || !tt.Lacks(d.Generation, d.Version) || outcome == gossipstate.Staged {
+	if err := h.renew(now); err != nil {
 		return outcome, err
+	}
+	if outcome == gossipstate.Staged {
+		return outcome, nil // more parts follow
+	}
+	if !tt.Lacks(d.Generation, d.Version) {
+		return outcome, nil
 	}
 	return h.collectLost(tt, v, a, now)
 }
 
-// moveAbove takes a generation above that of d, or stops all writes if policy.Self.MayMoveAbove forbids that.
+// moveAbove takes a generation above that of d. Two running processes with one key would outbid each other for ever, so
+// policy.Self.MayMoveAbove lets only one of them do so. The other stops writing.
 func (h *Holder) moveAbove(tt *Topic, d *gossipstate.Digest, now time.Time) error {
 	h.count(countDropped, "own_newer")
 	if !h.Me.MayMoveAbove(d.Generation) || h.raiseGeneration(d.Generation) != nil {
@@ -228,11 +243,12 @@ func (h *Holder) moveAbove(tt *Topic, d *gossipstate.Digest, now time.Time) erro
 	return nil
 }
 
-// maxClaimedLead bounds how far an unsigned claim can raise the generation: by 136 years of the clock.
+// maxClaimedLead bounds how far a peer's unsigned claim can raise the generation, so that no peer can exhaust it.
+// Generations follow the wall clock, and this many are 136 years.
 const maxClaimedLead = 1 << 48
 
-// exceedForgotten moves above the generation at which a peer has forgotten this node. A node that has lost its store, and
-// whose clock is behind, would otherwise stay in that peer's quarantine.
+// exceedForgotten raises this node's generation above g, at which a peer claims to have forgotten it. That peer rejects
+// all lower generations, so a node that has lost its store and whose clock is behind could otherwise never rejoin.
 func (h *Holder) exceedForgotten(g gossipstate.Generation, now time.Time) {
 	switch {
 	case g <= h.Me.Generation, g-h.Me.Generation > maxClaimedLead:

@@ -12,13 +12,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds reviews, in which a node that may have missed something takes a peer's view.
+// This file holds reviews, by which a node that has missed tombstones finds out which keys were deleted.
 //
-// A value can leave its owner's copy because it was deleted, or because another owner has overwritten it. A node that sees
-// neither a tombstone nor a successor has a gap, and is stale.
+// A value can leave its owner's copy for two reasons: the key was deleted, or another owner has overwritten it. A node that
+// sees neither a tombstone nor the newer write (the successor) cannot tell which. It pins the value, and records a gap: the
+// version of that owner up to which it may have missed something.
+//
+// After its next sync, the node asks the peer for a Report. A peer that has followed the owner past that version without a gap
+// is a witness. Once the node holds everything that a witness holds, it has every successor. It closes the gap, and treats the
+// values that still have no successor as deleted.
 //
 // Invariant: a node without gaps holds the successor of each replaced write that it has received, unless the key has been
-// deleted since. A peer without that gap is a witness. Once the node holds all that a witness does, the gap is closed.
+// deleted since.
 
 // minReviewPause is the first pause between two requests for a review. It grows to half of settleTime. Guess.
 const minReviewPause = time.Second
@@ -26,20 +31,22 @@ const minReviewPause = time.Second
 // maxTaken bounds reviews.taken. Most holders have the same marks. Guess.
 const maxTaken = 64
 
+// reviews is the state of the reviews on one topic.
 type reviews struct {
 	gaps     map[wire.ID]wire.Version // the version of each owner for which a witness is needed
 	closed   map[wire.ID]wire.Version // gaps that stay in the store until the copies that closed them are there too
 	gapsAt   time.Time                // when the latest was opened
-	reported map[wire.ID]time.Time    // when each holder's report was last taken, while a review is urgent
+	reported map[wire.ID]time.Time    // when each holder's report was last applied, while a review is needed
 	ahead    map[wire.ID]time.Time    // when a holder's latest report named writes that this node could not get
-	latest   time.Time                // when any holder last reported, whether or not this node could take it
+	latest   time.Time                // when any holder last reported, whether or not this node could apply the report
 	synced   time.Time                // when this node last fetched the topic from a holder
 	taken    []uint64                 // the checksums of the latest sets of marks that peers have reported
 
 	urgentSince, nextSync time.Time
 }
 
-// noteGaps examines a change of owner's copy that another node has caused.
+// noteGaps opens a gap if a received change of owner's copy has skipped tombstones, or withdraws a value whose
+// successor this node lacks.
 func (t *topic) noteGaps(owner wire.ID, change *gossipstate.Result) {
 	if d, _, _ := t.state.Digest(owner); d.Floor > change.Old.Version {
 		t.openGap(owner, d.Floor)
@@ -51,6 +58,7 @@ func (t *topic) noteGaps(owner wire.ID, change *gossipstate.Result) {
 	}
 }
 
+// showsSuccessor reports whether the merged view has a later write of key than the withdrawn one.
 func (t *topic) showsSuccessor(key string, withdrawn origin.Write) bool {
 	shown := t.state.Get(key)
 	if shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
@@ -86,7 +94,8 @@ func (t *topic) needsReview() bool {
 	return len(t.reviews.gaps)+t.pins.active.len()+len(t.refused)+len(t.objected) > 0
 }
 
-// requestReview asks for syncs while a review is urgent: with any holder, and with the peers that must hear an objection.
+// requestReview asks for syncs, with a growing pause, for as long as a review is needed. It asks for one with any
+// holder, which the zero ID stands for, and for one with each peer that is involved in a refused copy or a dispute.
 func (t *topic) requestReview() {
 	r := &t.reviews
 	if !t.needsReview() {
@@ -181,7 +190,8 @@ func (t *topic) hasAllOf(c position) bool {
 	})
 }
 
-// Reviewed takes a peer's report, if this node now holds all that the peer did.
+// Reviewed applies a peer's report: it closes gaps and ends pins. That is safe only if this node holds every copy that
+// the report names, because a missing copy may contain a successor.
 func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	e.now = now
 	t := e.topics[name]
@@ -206,7 +216,8 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	}
 }
 
-// followDrops drops the copies that a peer has dropped or refuses. No member objects to those of a follower.
+// followDrops makes a follower drop the copies that the peer has dropped or refuses. No member would tell a follower
+// that such a copy is obsolete.
 func (t *topic) followDrops(theirs *peerView) {
 	for _, item := range t.state.Items() {
 		isDeleted := func(r gossipstate.Record) bool { return r.Live() && t.pinDeletes(r) }
@@ -275,11 +286,13 @@ func reaches(marks []mark, version wire.Version) bool {
 	return slices.ContainsFunc(marks, func(m mark) bool { return m.Version >= version })
 }
 
+// witnesses reports whether the peer has followed owner up to version without a gap.
 func (v *peerView) witnesses(owner wire.ID, version wire.Version) bool {
 	return !v.gaps[owner] && reaches(v.marks[owner], version)
 }
 
-// inheritGaps takes over the gaps of a peer on which this node is about to rely, unless it is a witness itself.
+// inheritGaps copies the peer's gaps, because this node is about to rely on the peer and would miss the same writes. It
+// skips the gaps for which this node is a witness.
 func (t *topic) inheritGaps(r *Report) {
 	for _, gap := range r.gaps {
 		held, _ := t.state.Item(gap.Owner)
@@ -289,7 +302,8 @@ func (t *topic) inheritGaps(r *Report) {
 	}
 }
 
-// closeGaps closes the gaps that have a witness. If no witness is left, it takes all holders together as one.
+// closeGaps closes the gaps for which witnessed returns true. It closes all of them once every active holder has
+// reported, since any successor that they have has then arrived.
 func (t *topic) closeGaps(witnessed func(wire.ID, wire.Version) bool) {
 	r := &t.reviews
 	heardAll := len(r.gaps) > 0 && t.haveHadTurn(t.activeHolders(), r.gapsAt)
@@ -302,7 +316,8 @@ func (t *topic) closeGaps(witnessed func(wire.ID, wire.Version) bool) {
 	}
 }
 
-// inheritMarks counts what a peer has received as received here.
+// inheritMarks adds the peer's marks to this node's. The node holds all that the peer does, so a write that is obsolete
+// on the peer is obsolete here too. The marks of a peer with fewer write permissions count only as hearsay.
 func (t *topic) inheritMarks(peer wire.ID, r *Report) {
 	own, exceptions := &t.receipts, slices.Concat(r.undecided, r.orphans)
 	var sum uint64
@@ -373,14 +388,16 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			p.kind, p.since = orphaned, t.now
 			t.setPin(p, Synced)
 		case succeeds(t.state.Latest(key), p.Record):
-			// Its holder is about to sign it again: after a recovery, or because another holder's withdrawal hides it.
+			// A successor exists but is not shown yet. Its owner will sign it again after a recovery, or because another
+			// owner's withdrawal hides it.
 		case p.kind != replaced && !heldHere && theirs.holds[p.Owner] && t.cfg.Follower:
-			// No member adopts it before the members have dropped its copy too.
+			// The members still hold the owner's copy, and will adopt the value only when they drop that copy too.
 		case pinnedThere && t.permits(theirs.peer, key):
-			// The peer will adopt it or its successor.
+			// The peer will adopt the value or its successor.
 		case pinnedThere && p.kind != replaced:
-			// The peer waits too, and may know of a writer that has no room for it yet.
+			// The peer has pinned the value too, and may know of a permitted writer whose quota is full for now.
 		case p.kind != replaced && !t.mayWrite(key) && (hadTurn(key, p.since) || t.presentWritersHadTurn(p)) && !t.hidesUnknown(p, theirs):
+			// This node may not adopt the value, and the permitted writers have not done so.
 			if p.Live() {
 				lost = append(lost, key)
 			}
@@ -393,7 +410,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 				t.endDeleted(p)
 			}
 		case !t.matters(p) && t.mayWrite(key) && t.isAwaited(p.Entry):
-			// It is adopted, for the holders that are away.
+			// This node will adopt the entry, because holders that are away have yet to receive it.
 		case p.kind == replaced, theirs.hasEnded(p):
 			t.endDeleted(p)
 		}
@@ -401,7 +418,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 	t.override(NotPermitted, lost)
 }
 
-// hiddenForGood reports whether p is the latest write, one keeper has ended its copy of p, and the holder cannot sign p again.
+// hiddenForGood reports whether p is the latest write, one keeper has ended its copy of p, and p's owner cannot sign it again.
 // That happens when a revoked author is admitted again.
 func (t *topic) hiddenForGood(p pin) bool {
 	key := p.Entry.Key
@@ -412,7 +429,7 @@ func (t *topic) hiddenForGood(p pin) bool {
 	return writeOf(winner).Ending() == origin.Lapsed
 }
 
-// hasEnded reports whether the peer, of which this node holds all that it shows, knows that p has been deleted.
+// hasEnded reports whether the peer knows that p has been deleted. The caller must hold every copy that the peer holds.
 func (v *peerView) hasEnded(p pin) bool { return len(v.gaps) == 0 && v.hasReceived(p) }
 
 // hasReceived reports whether the peer counts p as received, and cannot be showing it from a copy that this node lacks.
