@@ -94,18 +94,10 @@ func (r pushReceiver) receive(frame any) {
 			return
 		}
 		if _, pushed := p.tree.Seen(&v.Update().Digest); !pushed { // a real node recognizes the others by their signatures
-			p.spend(r.signatures(), len(v.Update().Entries))
+			p.spend(1, len(v.Update().Entries)) // both signatures share one equation
 		}
 		p.ReceivePush(t.Topic, v, m, from, now)
 	}
-}
-
-// signatures returns how many of a message's signatures a node verifies.
-func (r pushReceiver) signatures() int {
-	if r.p.s.cfg.Liveness.Trusting {
-		return 1
-	}
-	return 2
 }
 
 func (r pushReceiver) verify(data []byte) *wire.Verified {

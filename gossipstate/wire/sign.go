@@ -70,7 +70,7 @@ var zip215 = &ed25519.Options{Verify: ed25519.VerifyOptionsZIP_215}
 
 // Verified is an update whose digest is signed by its owner for the domain, and whose structure and sizes are within the limits. Whether
 // its entries match the digest is known only after the root has been recomputed over the owner's whole state. The zero value is not
-// usable; only Verify and VerifyBatch create a Verified.
+// usable; only Verify, VerifyBatch and KeyTable.Verify create a Verified.
 type Verified struct {
 	update Update
 	hashes []EntryHash
