@@ -74,15 +74,20 @@ func (r *Replica) hangUp(p peer.ID) {
 
 // signedAddrs returns the addresses in owner's signed peer record, or nil if it has published no valid one.
 func signedAddrs(h *holder.Holder, owner gossipstate.ID) []multiaddr.Multiaddr {
-	return verifiedAddrs(owner, h.Described(owner, holder.KeyAddrs))
+	return recordAddrs(owner, h.Described(owner, holder.KeyAddrs))
 }
 
-// verifiedAddrs returns the addresses in envelope, or nil if it is not a valid peer record of owner.
-func verifiedAddrs(owner gossipstate.ID, envelope []byte) []multiaddr.Multiaddr {
-	if len(envelope) == 0 {
+// recordAddrs returns the addresses in encoded, or nil if it is not a peer record of owner. The record must come from the
+// owner's own state. Its digest has then authenticated it, so the record's signature is not verified.
+func recordAddrs(owner gossipstate.ID, encoded []byte) []multiaddr.Multiaddr {
+	if len(encoded) == 0 {
 		return nil
 	}
-	_, untyped, err := record.ConsumeEnvelope(envelope, peer.PeerRecordEnvelopeDomain)
+	envelope, err := record.UnmarshalEnvelope(encoded)
+	if err != nil {
+		return nil
+	}
+	untyped, err := envelope.Record()
 	if err != nil {
 		return nil
 	}

@@ -181,7 +181,7 @@ func (r *Replica) memberInfo(rec memberRecord) MemberInfo {
 	}
 	info := MemberInfo{
 		ID: PeerOf(rec.owner), Self: rec.owner == r.self, Status: rec.status.String(), Name: rec.name, Agent: rec.agent,
-		Addrs: verifiedAddrs(rec.owner, []byte(rec.addrs)), NameTaken: rec.nameTaken,
+		Addrs: recordAddrs(rec.owner, []byte(rec.addrs)), NameTaken: rec.nameTaken,
 	}
 	info.IPs = addrrank.Chosen(info.Addrs, rec.ip)
 	if json.Unmarshal([]byte(rec.tags), &info.Tags) != nil {
