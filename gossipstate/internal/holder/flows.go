@@ -71,13 +71,17 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 		s.link.slow = SlowLink{s.peer, sending, flow}
 	}
 	h.downloads = slices.DeleteFunc(h.downloads, func(d *Sync) bool { return !d.isSlowDownload(flow.Last) })
+	key := policy.Key{Topic: topic, Owner: t.partial.Owner}
 	if !s.isSlowDownload(flow.Last) {
+		if !sending && flow.Slow() && h.arrivesElsewhere(s, key) { // s takes no precedence, but must still give it
+			return ErrFetching
+		}
 		return nil
 	}
 	if h.lastDownload, s.slow = flow, true; !slices.Contains(h.downloads, s) {
 		h.downloads = append(h.downloads, s)
 	}
-	if h.fetchesElsewhere(s, policy.Key{Topic: topic, Owner: t.partial.Owner}) {
+	if h.fetchesElsewhere(s, key) {
 		return ErrFetching
 	}
 	return nil
@@ -142,6 +146,11 @@ func (h *Holder) fetchesElsewhere(s *Sync, key policy.Key) bool {
 	if key.Topic != wire.Members && h.catchesUpElsewhere(s) {
 		return true
 	}
+	return h.arrivesElsewhere(s, key)
+}
+
+// arrivesElsewhere reports whether a session other than s is receiving parts of a copy.
+func (h *Holder) arrivesElsewhere(s *Sync, key policy.Key) bool {
 	return slices.ContainsFunc(h.arrivingElsewhere(s, key.Topic), func(it wire.Item) bool { return it.Owner == key.Owner })
 }
 
