@@ -135,6 +135,7 @@ func TestFeedOfTwentyMembersOutlastsTheAuthorityAndTheSource(t *testing.T) {
 		f.members[5].kill()
 		reader.comesToBe(ContactCutOff)
 		for i, m := range f.members[6:] {
+			m.comesToShow("tea", reader.get(t, "tea")) // otherwise the two writes are concurrent, and either may win
 			m.set(t, "tea", fmt.Sprint("cup ", i))
 			reader.comesToShow("tea", fmt.Sprint("cup ", i))
 		}

@@ -62,6 +62,7 @@ func (r restart) test(t *testing.T) {
 	require.NoError(t, err)
 	within(t, 5*time.Second, "all know the first life", func() bool { return c.equal(a, b, old) })
 	before := old.digest(t, "members", old.self)
+	oldConns := b.host.Network().ConnsToPeer(old.host.ID())
 	switch r.end {
 	case "unnoticed crash":
 		old.crash()
@@ -93,6 +94,9 @@ func (r restart) test(t *testing.T) {
 		return a.get(t, "mine") == "from the second life" && b.get(t, "mine") == "from the second life"
 	})
 	within(t, 5*time.Second, "all hold the same", func() bool { return c.equal(a, b, fresh) })
+	for _, conn := range oldConns { // b tries to sync on it until then
+		within(t, time.Minute, "the connection to the first life ends", conn.IsClosed)
+	}
 	c.settle() // no later conflict
 	require.True(t, c.equal(a, b, fresh))
 	require.Equal(t, "alive", a.status(t, fresh))
