@@ -6,8 +6,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 all=(detection loss overload curve conditions lone rates idle writes)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
-release=1e2383e # 0.4, as in compare/build.go
-both=p2pnode,p2pnode-0.4
+release=d4c10ea1 # 0.5, as in compare/build.go
+both=p2pnode,p2pnode-0.5
 three=$both,gossipsub
 status=0
 
@@ -46,9 +46,9 @@ step_idle() {
 	local flags=(-measures idle -nodes 32 -idle-settle 80s -idle 45s)
 	rm -rf "$programs/release" && mkdir "$programs/release"
 	git archive "$release" | tar -x -C "$programs/release"
-	go -C "$programs/release" build -o "$programs/p2pnode-0.4" ./cmd/p2pnode
+	go -C "$programs/release" build -o "$programs/p2pnode-0.5" ./cmd/p2pnode
 	# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.4" | sed 's/^p2pnode /p2pnode-0.4 /' &
+	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.5" | sed 's/^p2pnode /p2pnode-0.5 /' &
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait
 }
