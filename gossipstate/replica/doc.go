@@ -9,7 +9,7 @@
 //
 //	gossipsub topic  /p2pnode/<network>/state/<topic>/1   rumors: the latest change, pushed to all peers
 //	sync stream      /p2pnode/<network>/sync/1.0.0        anti-entropy: differences, in both directions
-//	push stream      /p2pnode/<network>/push/2.0.0        the changes of a busy topic, along one tree for each owner
+//	push stream      /p2pnode/<network>/push/3.0.0        changes, along spanning trees
 //	forward stream   /p2pnode/<network>/forward/1.0.0     confirmations from members that cannot be dialled
 //	handover stream  /p2pnode/<network>/handover/1.0.0    a sync that the peer stores, before this node leaves a topic
 //	beat stream      /p2pnode/<network>/beat/1.0.0        heartbeats and fingerprints between neighbours

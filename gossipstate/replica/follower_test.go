@@ -42,7 +42,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 				require.Zero(t, tb.Peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
 			})
 		}
-		require.Zero(t, follower.count(CountPublish, "ok"))
+		require.Zero(t, follower.published())
 		require.Zero(t, follower.count(CountBeatBytes, "out")+follower.count(CountBeat, "refused"))
 		require.Zero(t, follower.count(CountTransition, "suspect")+follower.count(CountTransition, "dead"), "it judges nobody")
 		_, err := follower.topic(t).Set(t.Context(), "k", nil, WriteOptions{})

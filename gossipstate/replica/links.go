@@ -167,7 +167,7 @@ func (t *loop) connected(p peer.ID) {
 		return
 	}
 	l.TakesBeats = isNode && l.isOwner()
-	l.push.supported = t.r.speaks(p, t.r.pushProtocol()) && l.isOwner()
+	t.connectPushes(l)
 	t.Syncs.Connected(l.Peer, t.Me.Published, time.Now())
 }
 
@@ -197,7 +197,7 @@ func (t *loop) disconnected(p peer.ID) {
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)
 		t.RemoveLink(l.Link)
-		t.pushesLost(l)
+		t.stopPushes(l)
 		if l.beats != nil {
 			t.Engine.Lost(&l.beats.Stream, time.Now())
 		}

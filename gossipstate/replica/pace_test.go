@@ -31,13 +31,13 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 				cluster.line(n, near, far)
 				within(t, 5*time.Second, "all agree", func() bool { return cluster.equal(n, near, far) })
 				time.Sleep(3 * time.Second) // in the mesh
-				before, start := n.count(CountPublish, "ok"), time.Now()
+				before, start := n.published(), time.Now()
 				for i := range c.writes {
 					_, err := n.topic(t).Set(t.Context(), fmt.Sprintf("k/%d", i%400), fmt.Appendf(nil, "%0*d", c.value, i), WriteOptions{})
 					require.NoError(t, err)
 					if i == 0 {
 						synctest.Wait()
-						require.Equal(t, before+1, n.count(CountPublish, "ok"), "the first goes at once")
+						require.Equal(t, before+1, n.published(), "the first goes at once")
 					}
 					if i%100 == 99 {
 						time.Sleep(c.pause)
@@ -45,7 +45,7 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 				}
 				within(t, 5*time.Second, "all have everything", func() bool { return cluster.equal(n, near, far) })
 				require.Equal(t, fmt.Sprintf("%0*d", c.value, c.writes-1), far.get(t, fmt.Sprintf("k/%d", (c.writes-1)%400)))
-				require.LessOrEqual(t, n.count(CountPublish, "ok")-before, uint64(policy.PublishBurst+policy.RumorRate*time.Since(start).Seconds()))
+				require.LessOrEqual(t, n.published()-before, uint64(policy.PublishBurst+policy.RumorRate*time.Since(start).Seconds()))
 				for _, other := range []*node{near, far} {
 					require.Zero(t, other.count(CountDropped, "over_rate"))
 				}
@@ -67,4 +67,9 @@ func TestALimitIsToldBeforeAnythingHappens(t *testing.T) {
 		require.Equal(t, before, n.digest(t, "main", n.self))
 		require.EqualValues(t, 3, n.count(CountWrites, "refused"))
 	})
+}
+
+// published returns how many messages of its own n has sent, as rumors or as pushes.
+func (n *node) published() uint64 {
+	return n.count(CountPublish, "ok") + n.count(CountPublish, "pushed")
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -152,7 +151,7 @@ func (ps *partners) scheduleSyncs(r *Replica, links linkSet, tt *topicState, con
 		if r.self.Compare(id) > 0 {
 			due = due.Add(policy.YieldSync)
 		}
-		if !l.InSession() && now.After(due) || changed && (r.cfg.PullOnly || r.host.Network().Connectedness(l.peer) == network.Limited) {
+		if !l.InSession() && now.After(due) || changed && (r.cfg.PullOnly || r.isLimited(l.peer)) {
 			l.SyncAt = now
 		}
 	}

@@ -54,7 +54,7 @@ func TestPullOnlyNodesReplicateWithoutRumorsOrSuspicions(t *testing.T) {
 			requireStatus(t, "alive", n, c.nodes...)
 			require.Zero(t, n.count(CountTransition, "suspect"))
 			require.Equal(t, n.cfg.PullOnly, len(n.pubsub.GetTopics()) == 0)
-			require.Equal(t, n.cfg.PullOnly, n.count(CountPublish, "ok") == 0)
+			require.Equal(t, n.cfg.PullOnly, n.published() == 0)
 			require.Equal(t, n.cfg.PullOnly, n.count(CountApplied, "rumor") == 0)
 		}
 	})

@@ -246,13 +246,13 @@ func TestAnOwnerSendsNothingToAPeerThatHoldsWhatItLost(t *testing.T) {
 
 		// The peer completes a sync, but answers no fetch, like one that is over its rate limit.
 		m.inLoop(t, func(tb *loop) { answerHello(t, tb, raw.id).Served() })
-		published := m.count(CountPublish, "ok")
+		published := m.published()
 		m.set(t, "both", "alone")
 		time.Sleep(holder.FetchHold - 2*time.Second)
-		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out while the lost state is missing")
+		require.Equal(t, published, m.published(), "no rumor goes out while the lost state is missing")
 		require.NotEmpty(t, asked, "the fetch is repeated")
 		time.Sleep(4 * time.Second)
-		require.Greater(t, m.count(CountPublish, "ok"), published, "a peer that never answers cannot hold rumors back for ever")
+		require.Greater(t, m.published(), published, "a peer that never answers cannot hold rumors back for ever")
 	})
 }
 
@@ -261,17 +261,17 @@ func TestRumorsWaitForAConnectionAndBrieflyForTheFirstSync(t *testing.T) {
 		c := newCluster(t)
 		m := c.machine()
 		time.Sleep(time.Second)
-		published := m.count(CountPublish, "ok")
+		published := m.published()
 		raw := c.raw()
 		raw.serve(m.node, func(*rawStream) {})
 		m.set(t, "color", "red")
 		time.Sleep(2*holder.RumorHold + time.Second/2)
-		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out without a connection")
+		require.Equal(t, published, m.published(), "no rumor goes out without a connection")
 		c.dial(raw.host, m.host)
 		time.Sleep(holder.RumorHold - time.Second)
-		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out before a sync")
+		require.Equal(t, published, m.published(), "no rumor goes out before a sync")
 		time.Sleep(4 * time.Second)
-		require.Greater(t, m.count(CountPublish, "ok"), published, "a peer that never syncs does not hold rumors back for long")
+		require.Greater(t, m.published(), published, "a peer that never syncs does not hold rumors back for long")
 	})
 }
 

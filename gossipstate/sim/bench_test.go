@@ -46,7 +46,7 @@ func BenchmarkSpread(b *testing.B) {
 			b.ReportMetric(float64(spread.MaxHops), "max-hops")
 			b.ReportMetric(float64(spread.Hops)/float64(spread.First), "mean-hops")
 			b.ReportMetric(float64(spread.Redundant)/float64(spread.First), "redundant/first")
-			b.ReportMetric(float64(after.RumorBytes-before.RumorBytes)/float64(writes*n), "rumor-B/node")
+			b.ReportMetric(float64(after.PushBytes-before.PushBytes)/float64(writes*n), "push-B/node")
 		})
 	}
 }

@@ -197,6 +197,7 @@ func TestARumorAboveAForgottenTombstoneIsAGap(t *testing.T) {
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 6)
 		cfg.TombstoneTTL = 5 * time.Second
+		cfg.Followers = 1 // node 5 gets rumors, which a partition loses; a push stream would deliver the deletion late
 		w := newWorld(t, cfg)
 		w.start()
 		w.load(2000)

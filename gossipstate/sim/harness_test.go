@@ -89,7 +89,7 @@ func (w *world) start() {
 // what changed.
 func (w *world) load(bytes int) {
 	w.t.Helper()
-	for i := range w.nodes {
+	for i := range w.cfg.Nodes - w.cfg.Followers {
 		for k := range (bytes + largest - 1) / largest {
 			w.set(i, fmt.Sprint("~/load/", k), strings.Repeat("x", min(bytes, largest)))
 		}
@@ -118,6 +118,7 @@ func (w *world) requireQuiet() {
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())
+	require.Equal(w.t, before.Pushes, after.Pushes, w.seed())
 	require.Equal(w.t, before.Stale, after.Stale, w.seed())
 	require.Equal(w.t, before.Pulls, after.Pulls, w.seed())
 	syncs := after.Syncs - before.Syncs

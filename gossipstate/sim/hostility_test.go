@@ -81,7 +81,7 @@ func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
 	after := w.Total()
 	require.Equal(t, same, w.Fingerprints(), w.seed())
 	require.Equal(t, before.Applied, after.Applied, "nothing is taken in; %s", w.seed())
-	require.Equal(t, before.Rumors, after.Rumors, "nothing is passed on; %s", w.seed())
+	require.Equal(t, before.Rumors+before.Pushes, after.Rumors+after.Pushes, "nothing is passed on; %s", w.seed())
 	require.Equal(t, before.Pulls, after.Pulls, w.seed())
 	require.Equal(t, uint64(sent), after.Stale-before.Stale, "each is seen and dropped; %s", w.seed())
 	require.Empty(t, w.Transitions(), "nobody is taken for dead or come back; %s", w.seed())

@@ -111,7 +111,7 @@ func (s *Sim) Total() Counters {
 	return t
 }
 
-// Spread describes how rumors have spread since ResetSpread.
+// Spread describes how rumors, published or pushed, have spread since ResetSpread.
 type Spread struct {
 	Published uint64
 	First     uint64        // first arrivals of a rumor at a node

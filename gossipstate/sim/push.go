@@ -10,26 +10,38 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+func (d driver) Pushes() bool { return !d.p.node.follows }
+
+func (driver) Limited(wire.ID) bool { return false }
+
 func (d driver) TakesPushes(peer wire.ID) bool {
 	l := d.p.linkTo(peer)
-	return l != nil && l.TakesBeats && !d.p.node.follows
+	return l != nil && l.TakesBeats && d.Pushes()
 }
 
 func (d driver) CanPush(peer wire.ID) bool { return d.p.linkTo(peer) != nil }
 
-// pushed returns r in the form that trees carry. Its signature has a size and a cost, but no content.
+// hopsAt is where the signature of a simulated message holds its number of hops, after the time of its publication.
+const hopsAt = 8
+
+func publishedAt(m *wire.PushMessage) time.Duration {
+	return time.Duration(binary.BigEndian.Uint64(m.Signature[:]))
+}
+
+// pushed returns r in the form that trees carry. Its signature has a size and a cost, but holds only statistics.
 func (r *rumor) pushed() *wire.PushMessage {
 	m := &wire.PushMessage{Data: r.data}
 	binary.BigEndian.PutUint64(m.Seqno[:], uint64(r.number))
+	binary.BigEndian.PutUint64(m.Signature[:], uint64(r.at))
 	return m
 }
 
 func (d driver) HandOver(tt *holder.Topic, owner wire.ID, m *wire.PushMessage) {
 	s := d.p.s
-	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: mainTopic, author: s.byID[owner], data: m.Data, at: s.clock}
+	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: mainTopic, author: s.byID[owner], data: m.Data, at: publishedAt(m)}
 	for _, l := range d.p.links {
 		if l.takes(r) && !tt.Tree.Reaches(l.Owner) {
-			l.sendRumor(r, 1)
+			l.sendRumor(r, int(m.Signature[hopsAt])+1)
 		}
 	}
 }
@@ -88,15 +100,23 @@ func (r pushReceiver) receive(frame any) {
 			p.ReceivePushedUpdate(t.Topic, v, from, now)
 		}
 	}
-	for _, m := range f.Messages {
+	for _, sent := range f.Messages {
+		m := *sent
+		m.Signature[hopsAt]++
 		v := r.verify(m.Data)
 		if v == nil {
 			return
 		}
-		if _, pushed := p.tree.Seen(&v.Update().Digest); !pushed { // a real node recognizes the others by their signatures
+		seen, pushed := p.tree.Seen(&v.Update().Digest)
+		if seen {
+			p.s.spread.Redundant++
+		} else {
+			p.s.spread.count(int(m.Signature[hopsAt]), p.s.clock-publishedAt(&m))
+		}
+		if !pushed { // a real node recognizes the others by their signatures
 			p.spend(1, len(v.Update().Entries)) // both signatures share one equation
 		}
-		p.ReceivePush(t.Topic, v, m, from, now)
+		p.ReceivePush(t.Topic, v, &m, from, now)
 	}
 }
 

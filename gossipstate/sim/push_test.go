@@ -86,6 +86,8 @@ const envelope = 8 + 64
 var spreadCases = []spreadCase{
 	{name: "lone and frozen node", perSecond: 1, fault: freezeFirst},
 	{name: "lone and three regions", perSecond: 1, network: regions},
+	{"occasional writers", 25, nil, nil, 10 * ms, 15 * ms, 400 + envelope},
+	{"occasional writers and frozen node", 25, nil, freezeFirst, 15 * ms, 600 * ms, 700 + envelope},
 	{"lan", 100, nil, nil, 8 * ms, 10 * ms, 300 + envelope},
 	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, 300 + envelope},
 	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, 300 + envelope},
@@ -98,6 +100,9 @@ var spreadCases = []spreadCase{
 	{name: "two cores at 1600", perSecond: 1600, fault: twoCores},
 }
 
+// borrows reports whether the owners write too rarely to build trees of their own.
+func (c spreadCase) borrows() bool { return c.perSecond < 100 }
+
 func (c spreadCase) run(t tester, seed uint64, nodes int) (median, p99 time.Duration, bytes uint64) {
 	cfg := small(seed, nodes)
 	lan(&cfg)
@@ -108,6 +113,11 @@ func (c spreadCase) run(t tester, seed uint64, nodes int) (median, p99 time.Dura
 	w.start()
 	w.run(5 * time.Second)
 	w.writeInTurn(upTo(0, nodes), min(c.perSecond, 100), 2*time.Second)
+	if !c.borrows() {
+		w.writeInTurn(upTo(0, nodes), 2*nodes, time.Second)                // each owner then wants a tree
+		w.writeInTurn(upTo(0, nodes), 1, time.Duration(nodes)*time.Second) // and builds it
+		w.writeInTurn(upTo(0, nodes), 10, time.Second)
+	}
 	if c.fault != nil {
 		c.fault(w)
 	}

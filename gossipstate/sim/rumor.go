@@ -47,6 +47,7 @@ func (p *process) publish(t *topic) {
 	}
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(out.Update), at: p.s.clock}
 	p.s.rumors++
+	p.s.spread.Published++
 	if p.s.capture {
 		p.s.captured = append(p.s.captured, r)
 	}
@@ -59,7 +60,6 @@ func (p *process) publish(t *topic) {
 		return
 	}
 	t.quiet = now.Add(t.window.Wait(policy.RumorLoad(out.Update, len(r.data)), 0, out.MayBurst, now))
-	p.s.spread.Published++
 	t.seen.add(r.number)
 	p.forward(r, nil, 0)
 }

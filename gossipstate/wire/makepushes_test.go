@@ -19,7 +19,7 @@ type pushFrameJSON struct {
 	Ask     uint64        `json:"ask,string,omitempty"`
 	Ack     uint64        `json:"ack,string,omitempty"`
 
-	Messages []string `json:"messages,omitempty"` // seqno, signature and data in hex, separated by spaces
+	Messages []string `json:"messages,omitempty"` // seqno, signature, data and any via in hex, separated by spaces
 }
 
 func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
@@ -37,7 +37,11 @@ func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
 		j.Prunes = append(j.Prunes, fmt.Sprintf("%016x", owner))
 	}
 	for _, m := range f.Messages {
-		j.Messages = append(j.Messages, fmt.Sprintf("%x %x %x", m.Seqno, m.Signature, m.Data))
+		text := fmt.Sprintf("%x %x %x", m.Seqno, m.Signature, m.Data)
+		if m.Via != 0 {
+			text += fmt.Sprintf(" %016x", m.Via)
+		}
+		j.Messages = append(j.Messages, text)
 	}
 	return j
 }
@@ -64,6 +68,8 @@ func pushFrames() []vector {
 	unsigned := message("libp2p-pubsub:").bytes(1, append([]byte("\x00\x24\x08\x01\x12\x20"), alice.id[:]...)).
 		bytes(2, signed.Data).bytes(3, signed.Seqno[:]).bytes(4, []byte("/p2pnode/"+mainDomain.Network+"/state/main/1"))
 	signed.Signature = [64]byte(alice.sign(unsigned))
+	borrowed, encoded := signed, slices.Concat(signed.Seqno[:], signed.Signature[:], signed.Data)
+	borrowed.Via = bob.id.Short()
 	shortest := message(nil).bytes(8, make([]byte, 73))
 	return []vector{
 		valid("push-update", "One update, and a request for an acknowledgement.",
@@ -83,11 +89,16 @@ func pushFrames() []vector {
 		bad(classTooLarge, "push-65-updates", "One update too many.", bytes.Repeat(empty, wire.MaxFrameUpdates+1)).folded(empty),
 		valid("push-message", "A gossipsub message that alice has signed for the network "+mainDomain.Network+".",
 			wire.PushFrame{Topic: "main", Messages: []*wire.PushMessage{&signed}},
-			topic().bytes(8, slices.Concat(signed.Seqno[:], signed.Signature[:], signed.Data))),
+			topic().bytes(8, encoded)),
 		bad(classMalformed, "push-message-without-data", "A message that ends after its signature.", topic().bytes(8, make([]byte, 72))),
 		bad(classTooLarge, "push-message-too-large", "Data of 64 KiB and one byte.",
 			topic().bytes(8, make([]byte, 72+wire.MaxRumor+1))).folded([]byte{0}),
 		bad(classTooLarge, "push-65-messages", "One message too many.", bytes.Repeat(shortest, wire.MaxFrameUpdates+1)).folded(shortest),
+		valid("push-vias", "A message on alice's own tree, and one that borrows bob's.",
+			wire.PushFrame{Topic: "main", Messages: []*wire.PushMessage{&signed, &borrowed}},
+			topic().bytes(8, encoded).bytes(8, encoded).bytes(9, append(make([]byte, 8), bob.id[:8]...))),
+		bad(classMalformed, "push-via-without-message", "More vias than messages.", topic().bytes(9, bob.id[:8])),
+		bad(classMalformed, "push-short-via", "A via of 7 bytes.", topic().bytes(8, make([]byte, 73)).bytes(9, bob.id[:7])),
 	}
 }
 

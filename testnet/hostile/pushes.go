@@ -20,7 +20,7 @@ import (
 // pushing returns a turn that sends the frame of next. The enemy first becomes a holder of main. It passes the frames
 // that it is sent to heard, and forwards nothing.
 func (e *enemy) pushing(heard func(*wire.PushFrame), next func() *wire.PushFrame) turn {
-	id := protocol.ID(discovery.Rendezvous(e.network) + "/push/2.0.0")
+	id := protocol.ID(discovery.Rendezvous(e.network) + "/push/3.0.0")
 	e.host.SetStreamHandler(id, func(s network.Stream) {
 		defer s.Reset()
 		t := newTalk(s)
@@ -61,7 +61,10 @@ func pushes(e *enemy) turn {
 			if rand.IntN(forgeEvery) == 0 {
 				m.Seqno[0]++
 			}
-			f.Messages = append(f.Messages, &wire.PushMessage{Seqno: [8]byte(m.Seqno), Signature: [64]byte(m.Signature), Data: m.Data})
+			f.Messages = append(f.Messages, &wire.PushMessage{
+				Seqno: [8]byte(m.Seqno), Signature: [64]byte(m.Signature), Data: m.Data,
+				Via: wire.ShortID(rand.IntN(2)), // its own tree, or one that does not exist
+			})
 		}
 		f.Messages = f.Messages[rand.IntN(2):]
 		return f

@@ -30,6 +30,10 @@ type Env interface {
 	// Connected reports whether there is a connection to peer, and HasPeers whether there is any, even to a subscriber.
 	Connected(peer wire.ID) bool
 	HasPeers() bool
+	// Limited reports whether relays limit all connections to peer.
+	Limited(peer wire.ID) bool
+	// Pushes reports whether this node takes part in the push trees.
+	Pushes() bool
 	// TakesPushes reports whether this node exchanges pushes with peer, and CanPush whether a frame would be taken now.
 	TakesPushes(peer wire.ID) bool
 	CanPush(peer wire.ID) bool

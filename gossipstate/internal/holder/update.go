@@ -237,7 +237,7 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && !onlyProvesLife {
 		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
 	}
-	tt.willInstall(pending, now)
+	h.willInstall(tt, pending, now)
 	result := h.Life.Install(tt.Name, pending, recovered)
 	if tt.Name == wire.Members {
 		h.Me.Signed = h.Me.Self

@@ -14,9 +14,13 @@ const (
 	AnnounceEvery = 80 * time.Millisecond
 	// announceSlack is how long a round waits for a frame or a change to wake the node. Waking costs more than sending.
 	announceSlack = AnnounceEvery * 3 / 4
+	// A round waits up to gatherFor longer while fewer than roundMessages have arrived. At a low rate, there would
+	// otherwise be as many frames of announcements as of messages.
+	roundMessages = 4
+	gatherFor     = 200 * time.Millisecond
 	// otherRounds is how many rounds cover all links that are not preferred. Every second round is theirs, so each
 	// learns of a message within KeepFor.
-	otherRounds = 16
+	otherRounds = 8
 	// GraftAfter is how long an idle node waits for its parent to deliver an announced version (guess).
 	GraftAfter = 60 * time.Millisecond
 	// graftDelays is how many times the delay of the links and of the CPU is added to that. If all paths are slow,
@@ -29,6 +33,7 @@ const (
 // announcer takes the links in turn. The preferred ones have turns of their own, however many others there are.
 type announcer struct {
 	announceAt    time.Time // zero if there is nothing to announce
+	unannounced   int       // messages since the latest round
 	group         int       // that had the latest round: 0 for the preferred links, 1 for the others
 	latestInGroup [2]int
 }
@@ -45,12 +50,23 @@ func (t *Tree) willAnnounce(now time.Time) {
 	}
 }
 
+// roundDeadline returns the latest time for the next round.
+func (a *announcer) roundDeadline() time.Time {
+	if a.unannounced > 0 && a.unannounced < roundMessages {
+		return a.announceAt.Add(gatherFor)
+	}
+	return a.announceAt.Add(announceSlack)
+}
+
 // announce runs a round of announcements, if one is due.
 func (t *Tree) announce(now time.Time) {
 	if t.announceAt.IsZero() || now.Before(t.announceAt) {
 		return
 	}
-	t.announceAt = time.Time{}
+	if t.unannounced < roundMessages && now.Before(t.roundDeadline()) {
+		return
+	}
+	t.announceAt, t.unannounced = time.Time{}, 0
 	groups := [2][]*link{t.preferred(), t.links[len(t.preferred()):]}
 	for range groups {
 		t.group = 1 - t.group

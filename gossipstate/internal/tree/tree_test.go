@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"container/heap"
 	"encoding/binary"
 	"math/rand/v2"
@@ -55,6 +56,9 @@ type network struct {
 	queue   events
 	now     time.Time
 	updates int // received
+	quiet   bool
+	limited bool
+	via     wire.ShortID // if not 0, all writes borrow this tree
 }
 
 func numberOf(id wire.ID) int { return int(binary.BigEndian.Uint32(id[:])) }
@@ -64,11 +68,14 @@ func newNetwork(size int) *network {
 	for i := range size {
 		m := &member{held: map[wire.ID]wire.Version{}}
 		binary.BigEndian.PutUint32(m.id[:], uint32(i))
+		m.id[7] = 1 // a short ID of 0 names no tree
 		m.Tree = New(Node{
 			Topic: "main", Load: &load.Meter{},
 			Peers:    func() []wire.ID { return m.peers },
 			Exceeds:  func(*wire.Digest, wire.ID) bool { return false },
 			Writable: func(wire.ID) bool { return true },
+			Limited:  func(wire.ID) bool { return n.limited },
+			Busy:     func(time.Time) bool { return !n.quiet },
 			Update: func(owner wire.ID, after wire.Version) (wire.Update, bool) {
 				d := wire.Digest{Owner: owner, Generation: 1, Version: m.held[owner]}
 				return wire.Update{Digest: d, Previous: after, Entries: make([]wire.Entry, 1)}, d.Version > after
@@ -146,10 +153,11 @@ func (m *member) take(message *wire.PushMessage, from wire.ID, now time.Time) {
 	u := updateOf(message)
 	owner := u.Digest.Owner
 	if _, pushed := m.Seen(&u.Digest); pushed {
-		m.Redundant(from, owner.Short(), now)
+		m.Redundant(from, owner.Short(), message, now)
 		return
 	}
-	m.Take(Message{Owner: owner, From: from, Signed: message}, u, Arrival{Pushed: true, Held: m.held[owner]}, now)
+	a := Arrival{Own: owner == m.id, Pushed: true, Via: message.Via, Held: m.held[owner]}
+	m.Take(Message{Owner: owner, From: from, Signed: message}, u, a, now)
 	for _, ready := range m.Ready() {
 		version := updateOf(ready.Signed).Digest.Version
 		m.held[ready.Owner], m.handed = version, append(m.handed, version)
@@ -175,7 +183,9 @@ func (n *network) settle() {
 // write makes member i change, and runs the network for d.
 func (n *network) write(i int, d time.Duration) {
 	m := n.members[i]
-	m.take(messageOf(m.id, m.held[m.id]+1), m.id, n.now)
+	message := messageOf(m.id, m.held[m.id]+1)
+	message.Via = cmp.Or(n.via, m.Via(m.id, n.now))
+	m.take(message, m.id, n.now)
 	n.flush(m)
 	n.run(d)
 }
@@ -239,10 +249,10 @@ func TestEveryLeafOfAHubGetsALoneMessageWhileItIsKept(t *testing.T) {
 	require.Zero(t, n.behind(0, 2), "no leaf has taken the place of another")
 }
 
-// medianDelay makes member 0 write 200 times, and returns the median time until all honest members have a change.
-func (n *network) medianDelay() time.Duration {
+// medianDelay makes member 0 write that often, and returns the median time until all honest members have a change.
+func (n *network) medianDelay(writes wire.Version) time.Duration {
 	var delays []time.Duration
-	for version := range wire.Version(200) {
+	for version := range writes {
 		start := n.now
 		n.write(0, 0)
 		for n.behind(0, version+1) > 0 && n.now.Sub(start) < KeepFor {
@@ -259,8 +269,23 @@ func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the liars answer each other without end, which takes long")
 	}
+	t.Run("own tree", func(t *testing.T) { testLiars(t, 200, newOverlay) })
+	t.Run("borrowed from a liar", func(t *testing.T) {
+		testLiars(t, 50, func(size int) *network {
+			n := newOverlay(size)
+			n.write(size-1, time.Second)
+			n.via = n.members[size-1].id.Short()
+			for _, m := range n.members {
+				m.handed = nil
+			}
+			return n
+		})
+	})
+}
+
+func testLiars(t *testing.T, writes wire.Version, newOverlay func(size int) *network) {
 	const size = 40
-	honest := newOverlay(size).medianDelay()
+	honest := newOverlay(size).medianDelay(writes)
 	for name, drops := range map[string]func(wire.Version) bool{
 		"always":               func(wire.Version) bool { return true },
 		"once they are parent": func(v wire.Version) bool { return v > 4 },
@@ -274,11 +299,11 @@ func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
 				f.Haves = append(f.Haves, wire.PushVersion{Owner: n.members[0].id.Short(), Version: 1 << 40})
 			}
 		}
-		attacked := n.medianDelay()
+		attacked := n.medianDelay(writes)
 		t.Logf("%s: %v instead of %v", name, attacked, honest)
 		require.LessOrEqual(t, attacked, 2*honest, name)
 		for _, m := range n.members {
-			require.Equal(t, versions(200), m.handed, name)
+			require.Equal(t, versions(writes), m.handed, name)
 		}
 	}
 }

@@ -70,9 +70,10 @@ func runProtocol(cfg *Config, seed uint64, proceed func() error) (trace, error) 
 		reached = append(reached, int32(cfg.live()-len(waiting)))
 		return len(waiting) > 0
 	})
-	after := s.Total()
-	return trace{reached, after.Rumors + after.SyncFrames - before.Rumors - before.SyncFrames}, err
+	return trace{reached, messages(s.Total()) - messages(before)}, err
 }
+
+func messages(c sim.Counters) uint64 { return c.Rumors + c.Pushes + c.SyncFrames }
 
 // join runs until all nodes have started and hold the same state, and then for settleTime.
 func (r protocolRun) join(started time.Duration) error {

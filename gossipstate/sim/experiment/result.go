@@ -22,7 +22,7 @@ type Result struct {
 	Seeds           int     `json:"seeds"`
 	Seed            uint32  `json:"seed"`
 
-	// Members is how many nodes of the model P2PNode are members. The others are followers, which forward rumors and sync, but get
+	// Members is how many nodes of the model P2PNode are members. The others are followers, which forward rumors, push and sync, but get
 	// no beats and therefore notice a missed rumor later.
 	Members int `json:"members,omitempty"`
 

@@ -82,6 +82,15 @@ func (f *Framer) Release() { f.stream.Scope().ReleaseMemory(frameMemory) }
 // waiting reports whether at least part of the next frame has arrived.
 func (f *Framer) waiting() bool { return f.ahead.Buffered() > 0 }
 
+// Await blocks without a timeout until the next frame begins, or returns the error of the stream.
+func (f *Framer) Await() error {
+	if err := f.stream.SetReadDeadline(time.Time{}); err != nil {
+		return err
+	}
+	_, err := f.ahead.Peek(1)
+	return err
+}
+
 // Read passes the next frame to decode, which must not retain it. It returns wire.ErrMalformed for an invalid length prefix,
 // wire.ErrTooLarge for an oversized frame, or the error of decode or of the stream.
 func (f *Framer) Read(decode func([]byte) error) error {
