@@ -22,6 +22,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -56,23 +57,13 @@ func (t Token) Redeem(ctx context.Context, h host.Host, waiting func(cause error
 		if waiting != nil && ctx.Err() == nil {
 			waiting(cause)
 		}
-		sleep(ctx, delay/2+rand.N(delay))
+		wait.Sleep(ctx, delay/2+rand.N(delay))
 	}
 	return errors.Join(cause, ctx.Err())
 }
 
 func final(err error) bool {
 	return err == nil || errors.Is(err, ErrExpired) || errors.Is(err, ErrSpent) || errors.Is(err, ErrRevoked)
-}
-
-// sleep reports whether d has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // round asks each peer once, until one gives a final answer.
@@ -97,7 +88,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 	for i, p := range t.Peers {
 		wg.Go(func() {
 			switch {
-			case !sleep(ctx, time.Duration(i)*stagger):
+			case !wait.Sleep(ctx, time.Duration(i)*stagger):
 			case p.ID != "":
 				ask(p, p.Addrs)
 			default: // a failure leaves the result as it is

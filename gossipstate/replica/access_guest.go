@@ -9,6 +9,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 )
 
 // guestRetryMax is the longest time between two exchanges on one connection. Guess.
@@ -36,7 +38,7 @@ func (t *loop) exchangeAsGuest(p peer.ID, again bool) {
 
 func (r *Replica) exchangeUntilAdmitted(ctx context.Context, c network.Conn) {
 	for delay := listRetry; !r.exchangeLists(ctx, c); delay = min(2*delay, guestRetryMax) {
-		if c.IsClosed() || sleepFor(ctx, delay) != nil || c.IsClosed() {
+		if c.IsClosed() || !wait.Sleep(ctx, delay) || c.IsClosed() {
 			return
 		}
 	}

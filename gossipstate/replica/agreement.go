@@ -13,6 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -198,7 +199,7 @@ func (w *seenWait) poll(ctx context.Context, member gossipstate.ID) {
 		} else if r.includesOwn(a.items, w.version) && w.topic.awaitRivals(ctx, member, a.items) {
 			break
 		}
-		if sleepFor(ctx, pause) != nil {
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}

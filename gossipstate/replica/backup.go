@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -108,7 +109,7 @@ func (r *Replica) catchUp(ctx context.Context, name string) error {
 	for _, a := range answers {
 		if own, err := topic.Digest(ctx); err == nil && a.Err == nil && own.Fingerprint != a.Digest.Fingerprint {
 			for resume := true; resume; {
-				resume = errors.Is(r.syncTopic(ctx, a.Peer, name), errHolderBehind) && pause(ctx, holderDelay)
+				resume = errors.Is(r.syncTopic(ctx, a.Peer, name), errHolderBehind) && wait.Sleep(ctx, holderDelay)
 			}
 		}
 	}
@@ -236,7 +237,7 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 		if failed++; failed == backupAttempts {
 			return err
 		}
-		if !pause(ctx, backupBackoff) {
+		if !wait.Sleep(ctx, backupBackoff) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -32,7 +33,7 @@ func (t *Topic) awaitRivals(ctx context.Context, holder gossipstate.ID, items []
 				l.WantSync(time.Now())
 			}
 		})
-		if !behind || cmp.Or(err, sleepFor(ctx, pause)) != nil {
+		if !behind || err != nil || !wait.Sleep(ctx, pause) {
 			return !behind
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -199,8 +200,8 @@ func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error
 	}); err != nil || !allowed {
 		return errRefused
 	}
-	if err := sleepFor(ctx, delay); err != nil {
-		return err
+	if !wait.Sleep(ctx, delay) {
+		return ctx.Err()
 	}
 	if err := d.serving.Acquire(ctx, 1); err != nil {
 		return err

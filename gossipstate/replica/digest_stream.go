@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -182,8 +183,8 @@ func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *di
 	if err := r.do(ctx, func(t *loop) { delay = t.link(p).digestStreams.Reserve().Delay() }); err != nil {
 		return err
 	}
-	if err := sleepFor(ctx, delay); err != nil {
-		return err
+	if !wait.Sleep(ctx, delay) {
+		return ctx.Err()
 	}
 	if err := d.open.Acquire(ctx, 1); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -43,10 +44,7 @@ func (p feedPeer) Domain(topic string) wire.Domain {
 }
 
 func (r *Replica) readFeedsSoon() {
-	select {
-	case r.feedDue <- struct{}{}:
-	default:
-	}
+	wait.Signal(r.feedDue)
 }
 
 // readFeeds syncs with the connected peers that serve readers, until this node is a member. After each cause for a
@@ -73,7 +71,7 @@ func (r *Replica) readFeeds(ctx context.Context) {
 			}
 		}
 		if len(sources) > 0 {
-			pause(ctx, feedPause)
+			wait.Sleep(ctx, feedPause)
 		}
 	}
 }

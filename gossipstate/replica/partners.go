@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -197,8 +198,8 @@ func (r *Replica) awaitHolders(ctx context.Context) error {
 		}); err != nil || !fetching {
 			return err
 		}
-		if err := sleepFor(ctx, holderPoll); err != nil {
-			return err
+		if !wait.Sleep(ctx, holderPoll) {
+			return ctx.Err()
 		}
 	}
 }

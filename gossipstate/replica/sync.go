@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -93,7 +94,7 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 // resumeAfterCut connects to a peer again if the relay soon ends c, on which a transfer has made progress. Relays do that
 // after a fixed number of bytes, so no backoff applies. The first sync of the new connection fetches the rest.
 func (r *Replica) resumeAfterCut(ctx context.Context, c network.Conn, peer wire.ID) {
-	for start := time.Now(); time.Since(start) < policy.SyncTimeout && pause(ctx, policy.ProbeSettle); {
+	for start := time.Now(); time.Since(start) < policy.SyncTimeout && wait.Sleep(ctx, policy.ProbeSettle); {
 		// While a hole punch is dialling, libp2p answers a dial with the connection that has just ended.
 		if c.IsClosed() && r.connect(ctx, peer) == nil && r.isConnected(c.RemotePeer()) {
 			return

@@ -5,7 +5,6 @@ package replica
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 )
@@ -65,25 +64,4 @@ func (t *tasks) end() {
 func resetWith(ctx context.Context, s network.Stream) (stop func()) {
 	unhook := context.AfterFunc(ctx, func() { s.Reset() })
 	return func() { unhook() }
-}
-
-// sleepFor waits for d, or returns ctx's error if that ends first.
-func sleepFor(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err()
-}
-
-// pause waits for d, and returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -162,7 +163,7 @@ func (r *Replica) tryHolder(ctx context.Context, member gossipstate.ID, try func
 		if errors.Is(err, holder.ErrFetching) {
 			progress.Note(ctx)
 		}
-		if pause(ctx, holderDelay) {
+		if wait.Sleep(ctx, holderDelay) {
 			failure = err
 		}
 	}

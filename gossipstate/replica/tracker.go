@@ -5,6 +5,8 @@ package replica
 import (
 	"context"
 	"iter"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 )
 
 // Tracker collects the changes under a prefix, for one goroutine that maintains an index of those keys.
@@ -29,10 +31,7 @@ func (t *Topic) Track(ctx context.Context, prefix string) (*Tracker, error) {
 		case <-t.handle.left:
 		case <-t.r.idle:
 		}
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(f.wake)
 	}()
 	return &Tracker{topic: &t.Reader, prefix: prefix, feed: f}, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -359,10 +360,7 @@ func (f *feed[T]) put(event T, bytes int) bool {
 	} else {
 		f.missed++
 	}
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(f.wake)
 	return fits
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -132,7 +133,7 @@ func (a *Aggregator) update(o layer.Owner) {
 	old := a.entries[o.ID]
 	delete(a.entries, o.ID)
 	if o.ID == a.self {
-		signal(a.ownChanged)
+		wait.Signal(a.ownChanged)
 	}
 	if len(o.Values) == 0 || o.Values[0].Key != aggregate.Key { // the values are sorted, so longer keys come later
 		return
@@ -143,14 +144,7 @@ func (a *Aggregator) update(o layer.Owner) {
 	}
 	a.entries[o.ID] = entry{o.Values[0].Version, gauges}
 	if declares(gauges) {
-		signal(a.namesChanged)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wait.Signal(a.namesChanged)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -230,8 +231,8 @@ func (b *Broadcaster) update(owners []layer.Owner) {
 		before := b.logs.Last(author)
 		b.stats.Malformed += uint64(b.logs.Update(author, valuesOf(o.Values), now))
 		if len(o.Values) == 0 || b.logs.Last(author).Generation != before.Generation {
-			signal(b.storeNow)
-			signal(b.checkNow)
+			wait.Signal(b.storeNow)
+			wait.Signal(b.checkNow)
 		}
 	}
 	b.frontier.Trim(b.logs)

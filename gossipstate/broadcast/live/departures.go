@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -45,7 +46,7 @@ func (b *Broadcaster) readReport(owner gossipstate.ID, values []replica.Value) {
 	for _, id := range report.Positions() {
 		b.logs.Recall(broadcast.Trace{ID: id})
 	}
-	signal(b.checkNow)
+	wait.Signal(b.checkNow)
 }
 
 // watchDepartures confirms and reports departures until ctx ends. It needs no timer while there is nothing to do.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -133,7 +134,7 @@ func (q *sendQueue) add(s *send) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, s)
-	signal(q.wake)
+	wait.Signal(q.wake)
 }
 
 // cancel removes s from the queue. It returns false if s has finished, after waiting for a commit that is under way.

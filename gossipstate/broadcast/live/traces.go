@@ -113,11 +113,3 @@ func (b *Broadcaster) storeTraces(ctx context.Context) {
 		}
 	}
 }
-
-// signal leaves a token in c, which must have a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 )
@@ -182,10 +183,7 @@ func (s *Rings) Run(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			select {
-			case transitions <- struct{}{}:
-			default:
-			}
+			wait.Signal(transitions)
 		}
 		return nil
 	})

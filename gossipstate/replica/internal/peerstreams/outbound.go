@@ -10,6 +10,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 )
 
 // outbound is the stream on which pubsub writes to a peer.
@@ -109,10 +111,7 @@ func (out *outbound) notify() {
 func (out *outbound) peerReopened(c network.Conn) {
 	delete(out.refusing, c)
 	for _, w := range out.writers {
-		select {
-		case w.greet <- struct{}{}:
-		default:
-		}
+		wait.Signal(w.greet)
 	}
 }
 
