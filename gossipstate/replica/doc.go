@@ -4,24 +4,27 @@
 //
 // # How it works
 //
-// A replica publishes and validates rumors, repairs missed updates over sync streams (anti-entropy), and exchanges
-// heartbeats (beats) with its neighbours.
+// One goroutine, the loop, owns the holder (package internal/holder), which has all state and makes all decisions. The other
+// goroutines do the I/O. They verify signatures before they queue an update for the loop, and hold no lock across network I/O.
 //
-//	gossipsub topic  /p2pnode/<network>/state/<topic>/1   rumors: the latest change, pushed to all peers
-//	sync stream      /p2pnode/<network>/sync/1.0.0        anti-entropy: differences, in both directions
-//	push stream      /p2pnode/<network>/push/3.0.0        changes, along spanning trees
-//	forward stream   /p2pnode/<network>/forward/1.0.0     confirmations from members that cannot be dialled
-//	handover stream  /p2pnode/<network>/handover/1.0.0    a sync that the peer stores, before this node leaves a topic
-//	beat stream      /p2pnode/<network>/beat/1.0.0        heartbeats and fingerprints between neighbours
+//	pubsub validator     streams     Set, Get, Watch ...
+//	       | verify         | verify         |
+//	       +----------------+----------------+
+//	                        v
+//	                    the loop --- inputs ---> holder
+//	                        |    <-- effects ---
+//	                        v
+//	          store, publishers, watchers
 //
-//	           pubsub validator   sync streams   beat streams      Set, Get, Watch ...
-//	                  |  verify        | verify        | verify           |
-//	                  +----------------+-------+-------+------------------+
-//	                                           v
-//	                     the loop: one goroutine owns all state
-//	                 gossipstate.State per topic, liveness.Table, links, pulls
-//	                                           |
-//	                              store, publishers, watchers
+// The names of a replica's gossipsub topics and streams begin with /p2pnode/<network>/.
 //
-// Signatures are verified before an update is queued for the loop, and the loop applies the update. No lock is held across network I/O.
+//	state/<topic>/1   gossipsub: changes for subscribers, followers and older nodes, and those of the topic members
+//	push/3.0.0        changes between members, along spanning trees
+//	sync/1.0.0        anti-entropy: differences, in both directions
+//	poll/2.0.0        a sync stream that stays open for further requests
+//	handover/1.0.0    a sync that the peer stores, before this node leaves a topic
+//	forward/1.0.0     confirmations from members that cannot be dialled
+//	beat/1.0.0        heartbeats and fingerprints between neighbours
+//	access/1.0.0      the access lists of a private network
+//	feed/1.0.0        published topics, for readers
 package replica

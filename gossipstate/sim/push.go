@@ -36,7 +36,7 @@ func (r *rumor) pushed() *wire.PushMessage {
 	return m
 }
 
-func (d driver) HandOver(tt *holder.Topic, owner wire.ID, m *wire.PushMessage) {
+func (d driver) SendToSubscribers(tt *holder.Topic, owner wire.ID, m *wire.PushMessage) {
 	s := d.p.s
 	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: mainTopic, author: s.byID[owner], data: m.Data, at: publishedAt(m)}
 	for _, l := range d.p.links {

@@ -70,8 +70,8 @@ type Driver interface {
 
 	// Publish has this node's unpublished changes on a topic sent.
 	Publish(tt *Topic)
-	// HandOver sends a pushed message to the topic's gossipsub peers that the tree does not reach.
-	HandOver(tt *Topic, owner wire.ID, m *wire.PushMessage)
+	// SendToSubscribers sends a pushed message to the topic's gossipsub peers that the tree does not reach.
+	SendToSubscribers(tt *Topic, owner wire.ID, m *wire.PushMessage)
 	// FetchOwn starts a pull of this node's own copy, and calls Holder.FetchedOwn when it has ended.
 	FetchOwn(tt *Topic, from wire.ID, want wire.Want)
 	// Dial starts to connect to a member.

@@ -79,7 +79,7 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	h.downloads = slices.DeleteFunc(h.downloads, func(d *Sync) bool { return !d.isSlowDownload(flow.Last) })
 	key := policy.Key{Topic: topic, Owner: t.partial.Owner}
 	if !s.isSlowDownload(flow.Last) {
-		if !sending && flow.Slow() && h.arrivesElsewhere(s, key) { // s takes no precedence, but must still give it
+		if !sending && flow.Slow() && h.arrivesElsewhere(s, key) { // a session without precedence yields too
 			return ErrFetching
 		}
 		return nil
