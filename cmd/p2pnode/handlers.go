@@ -18,7 +18,7 @@ func (a *app) handlersCommand() *cobra.Command {
 		Long: `List the handlers of the node, with their counters since it started. A handler runs a program on broadcast events, queries,
 member changes or state changes. To add one, put a table like this into config.toml and run 'p2pnode reload':
 
-` + config.HandlerExample + `
+` + verbatim(config.HandlerExample) + `
 
 DENIED counts triggers from peers that from does not allow. MISSED counts gaps, and triggers that were dropped or given up.`,
 		Args: exactArgs(),

@@ -1,6 +1,6 @@
 package main
 
-// This file wraps help texts to the width of the terminal.
+// This file arranges help texts, and wraps them to the width of the terminal.
 
 import (
 	"fmt"
@@ -17,7 +17,8 @@ const (
 )
 
 // helpRow matches a line of a two-column list, such as a flag or a subcommand: the indented term with its padding, and the description.
-var helpRow = regexp.MustCompile(`^( +\S+(?: \S+)*  +)(\S.*)$`)
+// A setting with a comment is no such line.
+var helpRow = regexp.MustCompile(`^( +\S+(?: \S+)*  +)([^\s#].*)$`)
 
 // printHelp replaces cobra's help function. Usage lines and examples are not wrapped, so that they can be pasted.
 func (a *app) printHelp(c *cobra.Command, _ []string) {
@@ -97,4 +98,24 @@ func fill(text string, indent, width int) string {
 		column += length
 	}
 	return b.String()
+}
+
+// verbatim indents a block of settings within a help text, so that its lines are neither joined nor wrapped.
+func verbatim(block string) string {
+	var b strings.Builder
+	for line := range strings.Lines(block) {
+		b.WriteString("  " + line)
+	}
+	return b.String()
+}
+
+// listFlagsFirst moves the named flags of c to the top of its help. The others follow in alphabetical order.
+func listFlagsFirst(c *cobra.Command, names ...string) {
+	all := c.Flags()
+	c.ResetFlags()
+	c.Flags().SortFlags = false
+	for _, name := range names {
+		c.Flags().AddFlag(all.Lookup(name))
+	}
+	c.Flags().AddFlagSet(all)
 }

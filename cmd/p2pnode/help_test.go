@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 )
 
 func TestHelpFitsTheTerminalAndLosesNoWord(t *testing.T) {
@@ -51,4 +54,36 @@ eight nine ten.
   a-much-longer-term
         one two three four five
   p2pnode a command that is too long stays whole`, wrapLines(joinLines(text), 36))
+}
+
+func helpOf(t *testing.T, path ...string) string {
+	var out strings.Builder
+	c, _, err := (&app{out: &out, err: io.Discard}).rootCommand().Find(path)
+	require.NoError(t, err)
+	require.NoError(t, c.Help())
+	return out.String()
+}
+
+func TestHelpBeginsWithValidExamples(t *testing.T) {
+	top, _, _ := strings.Cut(helpOf(t), "Usage:")
+	var shown []string
+	for _, m := range regexp.MustCompile(`(?m)^  p2pnode (.*)`).FindAllStringSubmatch(top, -1) {
+		c, args, err := (&app{out: io.Discard, err: io.Discard}).rootCommand().Find(strings.Fields(m[1]))
+		require.NoError(t, err, m[0])
+		require.NoError(t, c.ParseFlags(args), m[0])
+		require.NoError(t, c.ValidateArgs(c.Flags().Args()), m[0])
+		shown = append(shown, c.Name())
+	}
+	require.Equal(t, []string{"up", "run", "set", "watch", "publish", "run", "submit"}, shown)
+}
+
+func TestHelpOfRunBeginsWithTheUsualFlags(t *testing.T) {
+	first := regexp.MustCompile(`(?m)^ {6}--\S+`).FindAllString(helpOf(t, "run"), 5)
+	require.Equal(t, strings.Fields("--bootstrap --invite --profile --network --listen"), strings.Fields(strings.Join(first, "")))
+}
+
+func TestSettingsInHelpKeepTheirLines(t *testing.T) {
+	t.Setenv("COLUMNS", "60")
+	require.Contains(t, helpOf(t, "handlers"), verbatim(config.HandlerExample))
+	require.Contains(t, helpOf(t, "work", "submit"), verbatim(config.ProgramExample))
 }

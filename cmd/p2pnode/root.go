@@ -14,13 +14,24 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-const overview = `p2pnode: set a key or submit work on any node, and every node gets it.
+// introduction begins both the help and the overview.
+const introduction = `p2pnode: set a key or submit work on any node, and every node gets it.
 
-  p2pnode testnet up -n 5                   start five nodes on this machine
-  p2pnode --node n1 state set hello world
-  p2pnode --node n5 state get hello
-  p2pnode ui                                watch them in the browser
-  p2pnode run --bootstrap ADDR              run a node and join a network
+Start a testnet on this machine:
+  p2pnode testnet up -n 5
+Run a node, and join a network through the address of any member:
+  p2pnode run --bootstrap /ip4/10.0.0.1/tcp/4747/p2p/PEER_ID
+Write and watch keys:
+  p2pnode --node n1 state set app/color teal
+  p2pnode --node n5 state watch app/ --initial
+Publish a topic of a private network, and subscribe with the printed link:
+  p2pnode access publish prices
+  p2pnode run --link LINK
+Search a range of nonces for a block header, on all nodes:
+  p2pnode --node n1 work submit --payload @header.hex --range 0:9000000 --wait`
+
+// overview is what the program prints without arguments.
+const overview = introduction + `
 
 Node      run  stop  reload  init  id  tags  topics  handlers
 Status    status  health  events  wait
@@ -49,10 +60,10 @@ Run 'p2pnode COMMAND --help' for details.
 
 // Groups of commands, in the order of the help.
 const (
+	groupMain    = "main"
 	groupNode    = "node"
 	groupNetwork = "network"
 	groupData    = "data"
-	groupTestnet = "testnet"
 	groupHelp    = "help"
 )
 
@@ -61,6 +72,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "p2pnode",
 		Short:         "A peer-to-peer node with signed, replicated state and distributed work",
+		Long:          introduction,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          knownSubcommand,
@@ -74,11 +86,11 @@ func (a *app) rootCommand() *cobra.Command {
 		},
 	}
 	root.AddGroup(
-		&cobra.Group{ID: groupNode, Title: "Node:"},
-		&cobra.Group{ID: groupNetwork, Title: "Network:"},
-		&cobra.Group{ID: groupData, Title: "State and work:"},
-		&cobra.Group{ID: groupTestnet, Title: "Testnet and simulator:"},
-		&cobra.Group{ID: groupHelp, Title: "Help:"},
+		&cobra.Group{ID: groupMain, Title: "Main commands:"},
+		&cobra.Group{ID: groupNode, Title: "Operate a node:"},
+		&cobra.Group{ID: groupNetwork, Title: "Inspect the network:"},
+		&cobra.Group{ID: groupData, Title: "Build on the replicated state:"},
+		&cobra.Group{ID: groupHelp, Title: "Help and tools:"},
 	)
 	root.SetHelpCommandGroupID(groupHelp)
 	root.SetCompletionCommandGroupID(groupHelp)
@@ -88,15 +100,19 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
-	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), withLs(a.tagsCommand()), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), withLs(a.handlersCommand()), a.waitCommand())
-	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand(), a.linkCommand(), a.apiTokenCommand())
-	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
-	addGroup(root, groupData, a.broadcastCommand())
-	addGroup(root, groupData, a.serviceCommand(), a.ringCommand())
-	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
-	addGroup(root, groupData, a.backupCommand(), a.restoreCommand())
-	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
-	addGroup(root, groupHelp, a.configCommand(), a.logCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
+	addGroup(root, groupMain,
+		a.testnetCommand(), a.runCommand(), a.stateCommand(), a.accessCommand(), a.linkCommand(), a.workCommand())
+	addGroup(root, groupNode,
+		a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), withLs(a.tagsCommand()), a.topicsCommand(),
+		a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.waitCommand(), a.configCommand(), a.logCommand(),
+		a.apiTokenCommand(), a.backupCommand(), a.restoreCommand())
+	addGroup(root, groupNetwork,
+		a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(),
+		a.netcheckCommand())
+	addGroup(root, groupData,
+		a.aggCommand(), a.broadcastCommand(), withLs(a.handlersCommand()), a.serviceCommand(), a.ringCommand(),
+		a.consensusCommand(), a.lockCommand(), a.leaderCommand())
+	addGroup(root, groupHelp, a.simCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
 	root.AddCommand(a.manCommand())
 	checkCompletion(root)
 	addSpellings(root)

@@ -20,7 +20,8 @@ func (a *app) stateWatchCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "watch [PREFIX] [-- CMD ARG...]",
 		Short: "Print changes to keys as they happen",
-		Long: `Print every change to the keys under PREFIX, or with --exact to one key, until interrupted.
+		Long: `Print the changes to the keys under PREFIX, or with --exact to one key, until interrupted. If another node overwrites a key
+in quick succession, only its latest value may arrive.
 
 With CMD, run the command once for each change, one at a time. It receives the value on standard input, and P2PNODE_EVENT (put,
 del or lost), P2PNODE_KEY, P2PNODE_VERSION and P2PNODE_OWNER in its environment. Changes are queued while it runs. If the queue

@@ -18,10 +18,10 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-const execHelp = `With --program, the job is of the kind exec: workers run a program for each cell of the range, which may be any range of 64-bit
+var execHelp = `With --program, the job is of the kind exec: workers run a program for each cell of the range, which may be any range of 64-bit
 numbers. The payload is optional text, and --stop defaults to all. A worker runs only the programs in its own config.toml:
 
-` + config.ProgramExample + `
+` + verbatim(config.ProgramExample) + `
 
 The program reads {"start":"0","end":"100","payload":"..."} from standard input, and prints a line {"nonce":"7","value":...} for
 each result.
