@@ -18,13 +18,21 @@ import (
 var _ = []any{replicate}
 
 func TestEmbeddingSnippetsAreCompiled(t *testing.T) {
+	source := read(t, "embedding_test.go") + read(t, "embedding_node_test.go") + read(t, "embedding_client_test.go")
+	snippets := goSnippet.FindAllStringSubmatch(read(t, "embedding.md"), -1)
+	require.Len(t, snippets, 4)
+	requireSnippetsIn(t, source, snippets)
+}
+
+// goSnippet matches a block of Go in a page: its imports other than the standard library, and its functions.
+var goSnippet = regexp.MustCompile("(?s)```go\nimport (\\([^)]*\\)|\\S+)\n\n((?:func|//) .*?)```")
+
+func requireSnippetsIn(t *testing.T, source string, snippets [][]string) {
 	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	source := squeeze(read(t, "embedding_test.go") + read(t, "embedding_node_test.go") +
-		read(t, "embedding_client_test.go"))
-	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "embedding.md"), -1)
-	require.NotEmpty(t, snippets)
 	for _, s := range snippets {
-		require.True(t, strings.Contains(source, squeeze(s[1])), "embedding_test.go lacks this snippet:\n%s", s[1])
+		for _, part := range append(strings.Fields(s[1]), s[2]) {
+			require.True(t, strings.Contains(squeeze(source), squeeze(part)), "the tested code lacks:\n%s", part)
+		}
 	}
 }
 

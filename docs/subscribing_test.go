@@ -29,7 +29,7 @@ func follow(ctx context.Context, link string, cfg subscriber.Config, out io.Writ
 		return err
 	}
 	defer topic.Close()
-	for event, err := range topic.Watch(ctx, "") { // the current keys, then every change
+	for event, err := range topic.Watch(ctx, "") { // the current keys, then their changes
 		switch {
 		case err != nil:
 			return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -31,11 +30,9 @@ import (
 
 func TestSubscriberSnippetsAreTheTestedCode(t *testing.T) {
 	pages := read(t, "subscribing.md") + read(t, "internals/readers.md")
-	snippets := regexp.MustCompile("(?s)```go\n((?:func|//) .*?)```").FindAllStringSubmatch(pages, -1)
+	snippets := goSnippet.FindAllStringSubmatch(pages, -1)
 	require.Len(t, snippets, 3)
-	for _, s := range snippets {
-		require.Contains(t, read(t, "subscribing_test.go"), s[1])
-	}
+	requireSnippetsIn(t, read(t, "subscribing_test.go"), snippets)
 }
 
 // workload makes writes on two nodes, n1 and n2.

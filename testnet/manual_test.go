@@ -25,8 +25,9 @@ var (
 
 func TestREADME(t *testing.T) {
 	t.Parallel()
-	// The commands before this heading install the program and run these tests.
-	_, page, found := strings.Cut(readDoc(t, "../README.md"), "\n## Three ways to use it\n")
+	// The commands before this heading install the program and run these tests. The block for NATs needs several
+	// machines, so it is marked "shell" and not run here.
+	_, page, found := strings.Cut(readDoc(t, "../README.md"), "\n## Start a testnet, and write and watch keys\n")
 	require.True(t, found)
 	subscribe := filepath.Join(t.TempDir(), "subscribe")
 	built, err := command(t.Context(), "go", "build", "-o", subscribe, "../docs/subscribe").CombinedOutput()
