@@ -143,6 +143,9 @@ func (w *world) write(node int, key, value string, deleted bool) {
 	if winner.Entry != nil {
 		c.clock = winner.Entry.Clock + 1
 	}
+	if !winner.Live() {
+		c.clock = max(c.clock, state.DroppedClock()+1)
+	}
 	var err error
 	if deleted {
 		err = w.Delete(node, key)
