@@ -22,7 +22,7 @@ step_writes() { compare -measures put; }
 
 step_conditions() {
 	local flags
-	for flags in '' '-subscribers 100' '-link regions' '-link loss' '-link 20mbit'; do
+	for flags in '' -quic '-subscribers 100' '-link regions' '-link loss' '-link 20mbit'; do
 		compare -contenders "$three" -measures curve-100 -crowd "$flags"
 	done
 	compare -contenders "$three" -measures curve-25 -crowd '-link relay'

@@ -25,7 +25,8 @@ type victim struct{ process *os.Process }
 
 // startVictim runs this program again, as one more member. It ends with this process.
 func startVictim(o options, seed string) (*victim, error) {
-	cmd := exec.Command("/proc/self/exe", "-kind", o.kind, "-dir", o.dir, "-join", seed, "-open="+strconv.FormatBool(o.open))
+	cmd := exec.Command("/proc/self/exe", "-kind", o.kind, "-dir", o.dir, "-join", seed,
+		"-open="+strconv.FormatBool(o.open), "-quic="+strconv.FormatBool(o.quic))
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err := cmd.Start()
 	return &victim{cmd.Process}, err
