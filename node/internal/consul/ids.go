@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -33,7 +34,7 @@ const defaultCheckPrefix = "service:"
 
 var (
 	plainID     = regexp.MustCompile(`^[\w.:/@+=,\[\]-]{1,255}$`)
-	printableID = regexp.MustCompile(`^[^\pC\p{Zl}\p{Zp}]{1,255}$`)
+	printableID = regexp.MustCompile(`^[^\pC\p{Zl}\p{Zp}]+$`) // a counted repetition of this class would take 5 MB
 	// reservedCheckID matches the checks that describe a node or maintenance.
 	reservedCheckID = regexp.MustCompile(`^(` + livenessID + `$|_node_maintenance|_service_maintenance)`)
 	notLabel        = regexp.MustCompile(`[^a-z0-9]+`)
@@ -110,7 +111,8 @@ func checksIn(e *service.Entry) (all []namedCheck) {
 
 // isCheckID reports whether a check may have id. It is often the check's name, so it may have spaces and quotes.
 func isCheckID(id string) bool {
-	return printableID.MatchString(id) && !reservedCheckID.MatchString(id)
+	const maxLength = 255
+	return utf8.RuneCountInString(id) <= maxLength && printableID.MatchString(id) && !reservedCheckID.MatchString(id)
 }
 
 // metaOf returns the metadata that the instance's application has set.
