@@ -119,3 +119,23 @@ func TestOnlyALongQueueIsOverload(t *testing.T) {
 		require.Equal(t, delay > slack, m.Overload(n.now) > 0)
 	}
 }
+
+func TestOverloadLastsUntilTheQueueHasDrained(t *testing.T) {
+	n := newNetwork(2)
+	n.connect(0, 1)
+	n.write(0, time.Second)
+	n.members[1].frozen = true
+	m := n.members[0]
+	overloadedAfter := func(delay time.Duration) bool {
+		for end := n.now.Add(8 * time.Second); n.now.Before(end); {
+			n.write(0, delay)
+			m.Receive(n.members[1].id, &wire.PushFrame{Ack: m.links[0].asked}, n.now)
+		}
+		return m.Overload(n.now) > 0
+	}
+	require.False(t, overloadedAfter(slack))
+	require.True(t, overloadedAfter(2*slack))
+	require.True(t, overloadedAfter(slack))
+	require.False(t, overloadedAfter(drained/2))
+	require.False(t, overloadedAfter(slack))
+}

@@ -411,7 +411,7 @@ func TestLateAcknowledgementsOfAMinoritySlowNothingDown(t *testing.T) {
 			m.Receive(l.peer, &wire.PushFrame{Ack: l.asked}, n.now)
 		}
 	}
-	require.Positive(t, m.links[Fanout-1].rest())
+	require.Positive(t, m.links[Fanout-1].queueing-slack)
 	require.Zero(t, m.Queueing(n.now))
 	require.Zero(t, m.node.Load.Grace())
 }
