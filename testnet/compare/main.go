@@ -83,7 +83,7 @@ func parseFlags(args []string) (options, error) {
 	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
 	f.StringVar(&o.programs, "programs", "", "absolute path of a directory that keeps the built programs for the next run")
 	f.StringVar(&o.plot, "plot", "", "curve: draw it to this SVG file")
-	f.StringVar(&o.crowdFlags, "crowd", "", "load measures: a condition, as flags of ./crowd: -subscribers, -quic, -open, -frozen, or\n"+
+	f.StringVar(&o.crowdFlags, "crowd", "", "load measures: a condition, as flags of ./crowd: -subscribers, -quic, -open, -frozen, -processes, or\n"+
 		"-link followed by regions, loss or 20mbit")
 	f.IntVar(&o.networks, "networks", 8, "spread: number of networks")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")

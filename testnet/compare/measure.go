@@ -118,7 +118,7 @@ func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figu
 	}()
 	what = m.what + "; " + net.what()
 	if m.family == crowds {
-		what = strings.TrimSpace(m.what + "; one process, on loopback " + s.crowdFlags)
+		what = strings.TrimSpace(m.what + "; on loopback " + s.crowdFlags)
 	}
 	if !m.needs.meets(net) {
 		return nil, what, errNeedsLab

@@ -1,13 +1,9 @@
 package main
 
-// This file holds a member in a process of its own, which can be silenced by stopping that process.
+// This file times the detection of a member whose process is stopped.
 
 import (
 	"context"
-	"os"
-	"os/exec"
-	"strconv"
-	"syscall"
 	"time"
 )
 
@@ -21,21 +17,8 @@ type detector interface {
 	late(ctx context.Context) bool
 }
 
-type victim struct{ process *os.Process }
-
-// startVictim runs this program again, as one more member. It ends with this process.
-func startVictim(o options, seed string) (*victim, error) {
-	cmd := exec.Command("/proc/self/exe", "-kind", o.kind, "-dir", o.dir, "-join", seed,
-		"-open="+strconv.FormatBool(o.open), "-quic="+strconv.FormatBool(o.quic))
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	err := cmd.Start()
-	return &victim{cmd.Process}, err
-}
-
-func (v *victim) freeze() error { return v.process.Signal(syscall.SIGSTOP) }
-
 // timeDetection silences v and returns when all members have declared it dead, or after detectWait.
-func (v *victim) timeDetection(ctx context.Context, members []member) (time.Duration, error) {
+func timeDetection(ctx context.Context, v *process, members []member) (time.Duration, error) {
 	began := time.Now()
 	if err := v.freeze(); err != nil {
 		return 0, err
