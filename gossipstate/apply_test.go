@@ -311,8 +311,8 @@ func TestAnExhaustedClockIsAnErrorNeverAWrap(t *testing.T) {
 	e := p.changed[0]
 	e.Clock = math.MaxUint64
 	p.put(e, new(wire.Hasher))
-	p.next.digest.Root = p.next.tree.seal(new(wire.Hasher))
-	p.next.signed = wire.Sign(testDomain, &p.next.digest, a.sign)
+	p, err = a.state.finish(p, a.sign, 0)
+	require.NoError(t, err)
 	a.state.Install(p)
 	for _, v := range a.updates(t, wire.Want{}, wire.MaxFrame) {
 		_, err := b.state.Apply(&v, ID{}, testStart)

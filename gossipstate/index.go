@@ -26,6 +26,7 @@ type merged struct {
 	seed    [2]uint64
 	buckets []*leaf
 	leaves  int
+	hiding  map[ID]wire.Limits // see State.TombstoneSize
 
 	contests  uint64   // see State.Contests
 	contested []string // the keys of the latest contests, in a ring of maxContested
@@ -45,11 +46,18 @@ const minShrink = 1024
 
 func newMerged() merged {
 	random := func() uint64 { return maphash.Bytes(maphash.MakeSeed(), nil) }
-	return merged{seed: [2]uint64{random(), random()}, buckets: make([]*leaf, 1), pins: new(btree.Map[string, Record])}
+	return merged{
+		seed: [2]uint64{random(), random()}, buckets: make([]*leaf, 1),
+		hiding: map[ID]wire.Limits{}, pins: new(btree.Map[string, Record]),
+	}
 }
 
 // beats is Record.beats for leaves; nil is no entry.
 func (l *leaf) beats(other *leaf) bool { return other == nil || l.record().beats(other.record()) }
+
+func (l *leaf) sameKey(other *leaf) bool {
+	return l.prefix == other.prefix && l.entry.Key == other.entry.Key
+}
 
 // better returns the leaf that wins. Either may be nil.
 func better(a, b *leaf) *leaf {
@@ -125,6 +133,7 @@ func (m *merged) file(l *leaf) {
 func (m *merged) swap(before, next *leaf) (rival *leaf) {
 	like := cmp.Or(next, before)
 	bucket := &m.buckets[m.bucket(like.prefix)]
+	m.countHiding(*bucket, like, -1)
 	for at := bucket; *at != nil; {
 		l := *at
 		if l == before {
@@ -132,7 +141,7 @@ func (m *merged) swap(before, next *leaf) (rival *leaf) {
 			m.leaves--
 			continue
 		}
-		if l.prefix == like.prefix && l.entry.Key == like.entry.Key && l.beats(rival) {
+		if l.sameKey(like) && l.beats(rival) {
 			rival = l
 		}
 		at = &l.next
@@ -141,6 +150,7 @@ func (m *merged) swap(before, next *leaf) (rival *leaf) {
 		next.next, *bucket = *bucket, next
 		m.leaves++
 	}
+	m.countHiding(*bucket, like, 1)
 	if m.leaves > len(m.buckets) {
 		m.grow()
 	}
@@ -162,7 +172,7 @@ func (m *merged) of(key string) iter.Seq[*leaf] {
 // hasRival reports whether another owner has a leaf under the key of l.
 func (m *merged) hasRival(l *leaf) bool {
 	for other := m.buckets[m.bucket(l.prefix)]; other != nil; other = other.next {
-		if other != l && other.prefix == l.prefix && other.entry.Key == l.entry.Key {
+		if other != l && other.sameKey(l) {
 			return true
 		}
 	}

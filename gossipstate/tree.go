@@ -15,10 +15,11 @@ import (
 //
 // An entry costs a leaf of 176 bytes and an inner node of 88: topics of many small entries are what memory goes to.
 type tree struct {
-	top        child
-	entries    int
-	tombstones int
-	bytes      int // sum of Entry.Size
+	top            child
+	entries        int
+	tombstones     int
+	bytes          int // sum of Entry.Size
+	tombstoneBytes int
 }
 
 // child is an inner node or a leaf; in an empty tree neither.
@@ -187,6 +188,7 @@ func (t *tree) count(l *leaf, by int) {
 	t.bytes += by * l.entry.Size()
 	if l.entry.Tombstone {
 		t.tombstones += by
+		t.tombstoneBytes += by * l.entry.Size()
 	}
 }
 

@@ -137,11 +137,8 @@ func (t *Adoption) lasts(s *keyState, own bool) bool {
 // of this node's quota.
 func (k *Keeper) Copies(v *View, orphans []gossipstate.Record) (copies []gossipstate.Mutation) {
 	b := budgetOf(v, k.self)
-	for _, r := range v.State.Tombstones(k.self) {
-		if !slices.ContainsFunc(v.State.Writers(r.Entry.Key), gossipstate.Record.Live) {
-			b.entries++ // a commit drops it if necessary
-		}
-	}
+	tombstones, hiding := v.State.TombstoneSize(k.self)
+	b.entries += tombstones.Entries - hiding.Entries // a commit drops those if necessary
 	b.values, b.valueBytes = b.entries, b.bytes
 	var work scan
 	for _, r := range orphans {

@@ -28,9 +28,10 @@ type budget struct {
 func budgetOf(v *View, self gossipstate.ID) budget {
 	quota := cmp.Or(v.Quota, wire.BaseLimits())
 	own, _, _ := v.State.Digest(self)
+	tombstones, _ := v.State.TombstoneSize(self)
 	return budget{
 		values: quota.Entries / wire.MaxEntries * MaxValues, valueBytes: quota.Bytes / wire.MaxBytes * MaxBytes,
-		tombstones: maxTombstones - len(v.State.Tombstones(self)),
+		tombstones: maxTombstones - tombstones.Entries,
 		entries:    quota.Entries*3/4 - int(own.Entries), bytes: quota.Bytes*3/4 - int(own.Bytes),
 	}
 }

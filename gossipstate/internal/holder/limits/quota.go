@@ -28,20 +28,20 @@ func (n Namespace) NearlyFull(quota wire.Limits) (used wire.Limits, full bool) {
 }
 
 // Usage returns the size of the owner's state, without the entries that go when a write needs their space. It
-// takes time in proportion to the owner's tombstones and expendable keys.
+// takes time in proportion to the owner's expendable keys.
 func (n Namespace) Usage() wire.Limits {
 	d, _, _ := n.State.Digest(n.Owner)
-	q := wire.Limits{Entries: int(d.Entries), Bytes: int(d.Bytes)}
+	tombstones, hiding := n.State.TombstoneSize(n.Owner)
+	q := wire.Limits{
+		Entries: int(d.Entries) - tombstones.Entries + hiding.Entries,
+		Bytes:   int(d.Bytes) - tombstones.Bytes + hiding.Bytes,
+	}
 	free := map[*wire.Entry]bool{} // a set, because prefixes may overlap
 	for _, prefix := range n.Expendable {
 		for rec := range n.State.ScanOwned(n.Owner, prefix, "") {
-			free[rec.Entry] = true
-		}
-	}
-	for _, rec := range n.State.Tombstones(n.Owner) {
-		hidden := func(other gossipstate.Record) bool { return other.Live() && other.Entry.Clock <= rec.Entry.Clock }
-		if !slices.ContainsFunc(n.State.Writers(rec.Entry.Key), hidden) {
-			free[rec.Entry] = true
+			if rec.Live() {
+				free[rec.Entry] = true
+			}
 		}
 	}
 	for e := range free {

@@ -204,6 +204,7 @@ func (m *Budget) Spare(name string, smallest int) int {
 	for key, c := range m.lacking {
 		live += max(0, m.topic(key.Topic).State.Growth(&c.digest))
 	}
-	others := tombstones - len(m.topic(name).State.Tombstones(m.node.Self))
+	own, _ := m.topic(name).State.TombstoneSize(m.node.Self)
+	others := tombstones - own.Entries
 	return (min(smallest/spareFraction, (smallest-live)/2) - others*lifetime.TombstoneBytes) / 2
 }
