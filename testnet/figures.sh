@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-all=(detection loss overload curve conditions lone rates idle writes)
+all=(detection loss overload curve conditions crowded lone rates feed idle writes links growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
 release=d4c10ea1 # 0.5, as in compare/build.go
 both=p2pnode,p2pnode-0.5
@@ -17,16 +17,24 @@ compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@
 step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
-step_curve() { compare -contenders p2pnode,gossipsub -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
+step_curve() { compare -contenders "$three" -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
 step_writes() { compare -measures put; }
+step_feed() { go test ./node -run '^$' -bench Feed -benchtime 200x -readers 1000 || status=1; }
+step_links() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
+step_growth() { go test ./testnet -run '^$' -bench Growth -benchtime 1x -timeout 15m || status=1; }
 
 step_conditions() {
 	local flags
-	for flags in '' -quic '-subscribers 100' '-link regions' '-link loss' '-link 20mbit'; do
-		compare -contenders "$three" -measures curve-100 -crowd "$flags"
+	compare -contenders "$three" -nodes 16 -measures curve-15,curve-100,curve-150 -crowd -processes
+	for flags in -quic '-link regions' '-link loss'; do
+		compare -contenders "$three" -nodes 16 -measures curve-100 -crowd "-processes $flags"
 	done
-	compare -contenders "$three" -measures curve-25 -crowd '-link relay'
-	compare -contenders "$three" -measures curve-25 -nodes 128
+	compare -contenders "$three" -nodes 16 -measures curve-15 -crowd '-processes -link relay'
+}
+
+step_crowded() {
+	compare -contenders "$three" -measures curve-100 -crowd '-subscribers 100'
+	compare -contenders "$three" -measures curve-15 -nodes 128
 }
 
 step_lone() {

@@ -59,7 +59,7 @@ func spreadMeasure(nodes, networks int) measure {
 	what := fmt.Sprintf("the median time of 20 single changes until the last node has them, in each of %d networks", networks)
 	run := func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 		var medians []float64
-		incomplete := 0.0
+		incomplete, slowest := 0.0, 0.0
 		for range networks {
 			values, err := s.runCrowd(ctx, cl, "-measure", "spread")
 			if err != nil {
@@ -69,11 +69,13 @@ func spreadMeasure(nodes, networks int) measure {
 				return nil, errors.New("no change reached all nodes")
 			}
 			medians, incomplete = append(medians, values["median"]), incomplete+values["incomplete"]
+			slowest = max(slowest, values["slowest"])
 		}
 		slices.Sort(medians)
 		return []figure{
 			{name: "median network", unit: "s", digits: 4, ratio: true, value: medians[networks/2]},
 			{name: "worst network", unit: "s", digits: 4, ratio: true, value: medians[networks-1]},
+			{name: "slowest change", unit: "s", digits: 4, value: slowest},
 			{name: "incomplete", value: incomplete},
 		}, nil
 	}

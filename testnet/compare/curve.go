@@ -20,7 +20,7 @@ import (
 )
 
 // curveRates are the changes per second at which the curve is measured.
-var curveRates = []int{1, 15, 25, 100, 150, 400, 1600, 6400}
+var curveRates = []int{1, 15, 100, 150, 400, 1600, 6400}
 
 // curvePanels are the figures of the curve that are drawn.
 var curvePanels = []crowdColumn{
