@@ -75,3 +75,14 @@ func TestExpendableKeysGoInOrderAndOnlyIfThatHelps(t *testing.T) {
 		require.Equal(t, c.fits, err == nil)
 	}
 }
+
+func TestUsageDeductsADeletedExpendableKeyOnce(t *testing.T) {
+	n := Namespace{State: statetest.New("main"), Owner: wire.ID{1}, Expendable: []string{"~/old"}}
+	statetest.Set(n.State, n.Owner, "kept", "x")
+	statetest.Set(n.State, n.Owner, "~/old", "x")
+	self := gossipstate.Self{ID: n.Owner, Generation: 1}
+	pending, err := statetest.Prepare(n.State, self, gossipstate.Mutation{Key: "~/old", Delete: true})
+	require.NoError(t, err)
+	n.State.Install(pending)
+	require.Equal(t, wire.Limits{Entries: 1, Bytes: 5}, n.Usage())
+}
