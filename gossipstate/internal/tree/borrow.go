@@ -12,6 +12,9 @@ import (
 const (
 	// borrowMessages is how many messages an owner sends before it builds a tree. A flood costs about as much as they do.
 	borrowMessages = 8
+	// bypassMessages is for how many messages after its trial a graft may deliver first. It may be so much faster than the
+	// borrowed tree that the duplicates arrive only at other nodes (guess).
+	bypassMessages = 2 * trialMessages
 	// floodGap is the least time between the floods that build trees on a topic. The prunes of one have arrived by then (guess).
 	floodGap = 500 * time.Millisecond
 )
@@ -99,22 +102,40 @@ func (t *Tree) nearestWriter() (nearest *route) {
 func (t *Tree) borrowedFirst(l *link, r *route, via wire.ShortID) {
 	outside := !t.routes[via].includes(l)
 	if outside {
-		r.graftsUntil = r.borrowed + trialMessages
+		if r.bypass == nil {
+			r.graftsUntil = r.borrowed + trialMessages
+		}
+		r.bypass = l
+		if r.borrowed > r.graftsUntil+bypassMessages {
+			r.endGraft(l)
+		}
 	}
 	if l.peer != r.owner { // its backup copies do not wait for the tree
 		t.bypassed = outside
 	}
 }
 
-// prunesBorrowed reports whether a redundant message of r, which may be nil, shows that l need not stay grafted.
-func (t *Tree) prunesBorrowed(l *link, r *route, via wire.ShortID, now time.Time) bool {
+// redundantBorrowed ends a graft after l has delivered a redundant message of owner, which borrows the tree of via.
+func (t *Tree) redundantBorrowed(l *link, owner, via wire.ShortID, now time.Time) {
+	r, inTree := t.routes[owner], t.routes[via].includes(l)
 	switch {
 	case !t.node.Busy(now): // it is probably a backup copy
-		return false
-	case t.routes[via].includes(l): // a prune would not stop it
-		return false
+	case r == nil && !inTree:
+		l.prune(owner)
+	case r == nil, r.borrowed <= r.graftsUntil:
+	case r.attached(): // the owner has built a tree since, whose messages decide on the links
+	case !inTree:
+		r.endGraft(l)
+	case r.bypass != nil: // it is faster than the tree, and so never delivers a duplicate itself
+		r.endGraft(r.bypass)
 	}
-	return r == nil || r.borrowed > r.graftsUntil
+}
+
+func (r *route) endGraft(l *link) {
+	if r.bypass == l {
+		r.bypass = nil
+	}
+	l.prune(r.owner.Short())
 }
 
 // borrowedLinks returns the links for a message that borrows the tree of via. Any peer can invent that value, so an

@@ -139,3 +139,56 @@ func TestOverloadLastsUntilTheQueueHasDrained(t *testing.T) {
 	require.False(t, overloadedAfter(drained/2))
 	require.False(t, overloadedAfter(slack))
 }
+
+// waitForCPU makes every member report a wait for a CPU.
+func (n *network) waitForCPU() {
+	for _, m := range n.members {
+		m.node.Load.Queued(load.SaturatedLag, n.now)
+	}
+}
+
+func TestGraftsEndOnceTheBorrowedTreeDeliversAgain(t *testing.T) {
+	n := newLender(20)
+	n.via = n.members[0].id.Short()
+	n.members[0].tamper = func(f *wire.PushFrame) { f.Messages = nil }
+	n.write(1, 2*time.Second)
+	require.Zero(t, n.behind(1, 1))
+	n.members[0].tamper = nil
+	for range 4 * trialMessages {
+		n.write(1, 50*time.Millisecond)
+	}
+	n.updates = 0
+	n.write(1, 50*time.Millisecond)
+	require.Equal(t, 19, n.updates)
+}
+
+func TestANewLinkJoinsATreeOnlyOnRequest(t *testing.T) {
+	n := newNetwork(4)
+	n.connect(0, 1)
+	n.connect(1, 2)
+	n.settle()
+	n.run(time.Second)
+	n.connect(0, 2)
+	n.connect(0, 3)
+	n.write(0, 20*time.Millisecond)
+	require.Equal(t, 2, n.updates)
+	n.run(2 * time.Second)
+	require.Zero(t, n.behind(0, n.members[0].held[n.members[0].id]))
+}
+
+func TestAnOverloadedNodeAnnouncesLessOften(t *testing.T) {
+	rounds := func(overloaded bool) (count int) {
+		n := newOverlay(20)
+		n.settle()
+		n.members[1].tamper = func(f *wire.PushFrame) { count += len(f.Haves) }
+		for range 300 {
+			if overloaded {
+				n.waitForCPU()
+			}
+			n.write(0, 10*time.Millisecond)
+		}
+		return count
+	}
+	require.InDelta(t, int(3*time.Second/AnnounceEvery), rounds(false), 2)
+	require.InDelta(t, int(3*time.Second/(AnnounceEvery+gatherFor)), rounds(true), 2)
+}

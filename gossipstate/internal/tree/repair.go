@@ -15,7 +15,7 @@ const (
 	// announceSlack is how long a round waits for a frame or a change to wake the node. Waking costs more than sending.
 	announceSlack = AnnounceEvery * 3 / 4
 	// A round waits up to gatherFor longer while fewer than roundMessages have arrived. At a low rate, there would
-	// otherwise be as many frames of announcements as of messages.
+	// otherwise be as many frames of announcements as of messages. It also does so while the node waits for a CPU.
 	roundMessages = 4
 	gatherFor     = 200 * time.Millisecond
 	// otherRounds is how many rounds cover all links that are not preferred. Every second round is theirs, so each
@@ -34,6 +34,7 @@ const (
 type announcer struct {
 	announceAt    time.Time // zero if there is nothing to announce
 	unannounced   int       // messages since the latest round
+	lagging       bool      // the node was waiting for a CPU at that round
 	group         int       // that had the latest round: 0 for the preferred links, 1 for the others
 	latestInGroup [2]int
 }
@@ -50,9 +51,12 @@ func (t *Tree) willAnnounce(now time.Time) {
 	}
 }
 
+// gathers reports whether the next round waits until its deadline.
+func (a *announcer) gathers() bool { return a.unannounced < roundMessages || a.lagging }
+
 // roundDeadline returns the latest time for the next round.
 func (a *announcer) roundDeadline() time.Time {
-	if a.unannounced > 0 && a.unannounced < roundMessages {
+	if a.unannounced > 0 && a.gathers() {
 		return a.announceAt.Add(gatherFor)
 	}
 	return a.announceAt.Add(announceSlack)
@@ -63,7 +67,7 @@ func (t *Tree) announce(now time.Time) {
 	if t.announceAt.IsZero() || now.Before(t.announceAt) {
 		return
 	}
-	if t.unannounced < roundMessages && now.Before(t.roundDeadline()) {
+	if t.gathers() && now.Before(t.roundDeadline()) {
 		return
 	}
 	t.announceAt, t.unannounced = time.Time{}, 0
@@ -79,6 +83,7 @@ func (t *Tree) announce(now time.Time) {
 		}
 		if listed > 0 {
 			t.announceAt = now.Add(AnnounceEvery)
+			t.lagging = t.node.Load.Lag(now) > 0
 			return
 		}
 	}
