@@ -20,6 +20,7 @@ import (
 const (
 	readAhead   = 16 << 10 // bytes buffered: enough small updates to make batch verification worthwhile
 	frameMemory = wire.MaxFrame + readAhead
+	reusedBytes = 1 << 10 // the largest write buffer that is kept for the next frame
 )
 
 // Framer reads and writes the length-prefixed frames of one stream. Its timeout begins again with every frame, and
@@ -31,6 +32,7 @@ type Framer struct {
 	r       msgio.ReadCloser
 	queued  []byte // frames that the next flush writes, with their length prefixes
 	timeout time.Duration
+	writeBy time.Time // the stream's write deadline
 	count   func(direction string, n int)
 	sent    int // bytes written, without length prefixes
 
@@ -82,6 +84,13 @@ func (f *Framer) Release() { f.stream.Scope().ReleaseMemory(frameMemory) }
 // waiting reports whether at least part of the next frame has arrived.
 func (f *Framer) waiting() bool { return f.ahead.Buffered() > 0 }
 
+// arrived reports whether all of the next frame has arrived.
+func (f *Framer) arrived() bool {
+	buffered, _ := f.ahead.Peek(f.ahead.Buffered())
+	size, prefix := binary.Uvarint(buffered)
+	return prefix > 0 && size <= uint64(len(buffered)-prefix)
+}
+
 // Await blocks without a timeout until the next frame begins, or returns the error of the stream.
 func (f *Framer) Await() error {
 	if err := f.stream.SetReadDeadline(time.Time{}); err != nil {
@@ -100,8 +109,10 @@ func (f *Framer) Read(decode func([]byte) error) error {
 			return err
 		}
 	}
-	if err := f.renewReadDeadline(); err != nil {
-		return err
+	if !f.arrived() { // a deadline costs a timer
+		if err := f.renewReadDeadline(); err != nil {
+			return err
+		}
 	}
 	b, err := f.r.ReadMsg()
 	switch {
@@ -138,6 +149,9 @@ func (f *Framer) flush() error {
 	b := f.queued
 	f.queued, f.window.writing = nil, true
 	defer func() { f.window.writing = false }()
+	if cap(b) <= reusedBytes {
+		f.queued = b[:0]
+	}
 	for len(b) > 0 {
 		room, err := f.awaitRoom()
 		if err != nil {
@@ -158,8 +172,12 @@ func (f *Framer) writePiece(b []byte) error {
 		f.window.unacked += len(b)
 		allowance = f.window.drainTime()
 	}
-	if err := f.stream.SetWriteDeadline(time.Now().Add(f.timeout + allowance)); err != nil {
-		return err
+	deadline := time.Now().Add(f.timeout + allowance)
+	if f.countsUnacked || deadline.Sub(f.writeBy).Abs() > f.timeout/16 { // frequent pushes share one timer
+		if err := f.stream.SetWriteDeadline(deadline); err != nil {
+			return err
+		}
+		f.writeBy = deadline
 	}
 	_, err := f.stream.Write(b)
 	return err
