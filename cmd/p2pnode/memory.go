@@ -7,8 +7,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -33,6 +35,12 @@ const (
 	// allocates about 20 MiB, and such pages take 4 MiB.
 	startAllocations = 48 << 20
 
+	// A starting node gets the headroom at once if it sends busyPushes frames within watchEvery (guess). That rate is
+	// watched only for watchStartFor, so that it does not keep waking an idle node.
+	busyPushes    = 10
+	watchEvery    = 250 * time.Millisecond
+	watchStartFor = 30 * time.Second
+
 	// leastHeap is the size that Go assumes for any smaller heap, in bytes.
 	leastHeap = 4 << 20
 
@@ -41,11 +49,12 @@ const (
 	returnEvery = time.Minute
 )
 
+// collector adapts Go's garbage collector to the node. The zero value is ready for use.
+type collector struct{ busy atomic.Bool }
+
 // boundMemory has the collector keep the process near what its state may take. GOMEMLIMIT and GOGC, when they are set, count instead.
-func boundMemory(cfg *node.Config) {
-	if os.Getenv("GOGC") == "" {
-		adjustGrowth()
-	}
+func (c *collector) boundMemory(cfg *node.Config) {
+	c.followHeap()
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		limit := besideState + int64(cfg.State.MaxMemory)<<20
 		if cfg.Profile != node.ProfileWAN || cfg.IsPrivate() {
@@ -58,17 +67,53 @@ func boundMemory(cfg *node.Config) {
 	}
 }
 
-// adjustGrowth sets the collector's target for the present heap, and runs again after each collection.
-func adjustGrowth() {
+// followHeap calls adjustGrowth now, and after each collection.
+func (c *collector) followHeap() {
+	c.adjustGrowth()
+	runtime.AddCleanup(new(*byte), (*collector).followHeap, c)
+}
+
+// adjustGrowth sets the collector's target for the present heap, unless the user has set one.
+func (c *collector) adjustGrowth() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(heap)
-	debug.SetGCPercent(growthFor(heap[0].Value.Uint64(), heap[1].Value.Uint64()))
-	runtime.AddCleanup(new(*byte), func(struct{}) { adjustGrowth() }, struct{}{})
+	debug.SetGCPercent(growthFor(heap[0].Value.Uint64(), heap[1].Value.Uint64(), c.busy.Load()))
+}
+
+// watchStart grants the headroom early if the node starts into a busy network. counts returns the replica's counters.
+func (c *collector) watchStart(ctx context.Context, counts func() []replica.Count) {
+	var before uint64
+	for range watchStartFor / watchEvery {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(watchEvery):
+		}
+		sent := sentPushes(counts())
+		if sent-before >= busyPushes {
+			c.busy.Store(true)
+			c.adjustGrowth()
+			return
+		}
+		before = sent
+	}
+}
+
+func sentPushes(counts []replica.Count) uint64 {
+	for _, c := range counts {
+		if c.Name == replica.CountPush && c.Label == "sent" {
+			return c.N
+		}
+	}
+	return 0
 }
 
 // growthFor returns by how many percent the heap may grow, given the bytes that are live and those allocated since the start.
-func growthFor(live, allocated uint64) int {
-	if allocated < startAllocations {
+func growthFor(live, allocated uint64, busy bool) int {
+	if allocated < startAllocations && !busy {
 		return growth
 	}
 	return max(growth, int(100*headroom/max(live, leastHeap)))

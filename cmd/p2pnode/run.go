@@ -64,7 +64,8 @@ func (a *app) run(ctx context.Context, load func() (node.Config, config.Layers, 
 	}
 	a.warnIfNotService()
 	manager := findServiceManager(log)
-	boundMemory(&cfg)
+	gc := new(collector)
+	gc.boundMemory(&cfg)
 	n, err := node.New(cfg, node.Options{Logger: log, Version: readVersion().Version, API: local, NewList: newList})
 	if err != nil {
 		return err
@@ -96,6 +97,10 @@ func (a *app) run(ctx context.Context, load func() (node.Config, config.Layers, 
 	})
 	g.Go(func() error {
 		manager.follow(ctx, n)
+		return nil
+	})
+	g.Go(func() error {
+		gc.watchStart(ctx, n.Replica().Counts)
 		return nil
 	})
 	g.Go(func() error {
