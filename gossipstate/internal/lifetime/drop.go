@@ -50,12 +50,15 @@ func AccessRefusal(list *gossipstate.Access, topic string, owner wire.ID, g wire
 
 // AccessChanged applies an access list: it drops the owners that the list excludes, and sets the write rules.
 func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
-	old := e.access
+	old, storedUnder := e.access, list
+	if former := e.formerAuthoritiesList(list); former != nil {
+		old, storedUnder = former, former
+	}
 	e.access, e.accessAt, e.now = list, now, now
 	e.formerAccess, e.custody.index.current = old, false
 	for _, t := range e.sorted {
 		if !t.ruled { // what the rules hide in the store was not readable before
-			t.unguarded(func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
+			t.unguarded(func() { t.emit(t.state.SetWriters(storedUnder.Writers()), Access) })
 			t.ruled = list.Held() || (!e.started.IsZero() && !t.copies.resumed) // readers then see this node's own writes
 		}
 	}
@@ -82,6 +85,26 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 		t.stampPins(orphaned, &wire.Digest{})
 		t.checkPins()
 	}
+}
+
+// formerAuthoritiesList returns the list under which this node has stored its state, if it has started with a new
+// authority and first is that authority's list. Otherwise it returns nil. The node was then away during the change of
+// authority, and must treat first as a change of the former list, not as the start of a private network.
+func (e *Engine) formerAuthoritiesList(first *gossipstate.Access) *gossipstate.Access {
+	if e.access == nil || !e.access.Empty() {
+		return nil
+	}
+	var roots []wire.ID
+	for _, item := range e.members.state.Items() {
+		trusted := first.Authority(item.Owner) || first.Retired(item.Owner)
+		if configured := e.access.Authority(item.Owner); trusted && !configured {
+			roots = append(roots, item.Owner)
+		}
+	}
+	if former := e.members.state.Access(roots); !former.Empty() {
+		return former
+	}
+	return nil
 }
 
 // excluded returns, sorted, the owners of which this node holds a copy that the access list forbids.
