@@ -37,7 +37,8 @@ func (f *fleet) deleteHeavily() {
 		transact(sets)
 		if batch == 0 {
 			awaitCount(batchSize)
-			f.overlap(m)
+			// The adopted copies of older releases do not name their source, so no node can tell that they are obsolete.
+			f.overlap(append(f.matching(before05), m)...)
 		}
 		f.changeKey(m, "main")
 		transact(deletes)

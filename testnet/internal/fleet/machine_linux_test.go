@@ -94,6 +94,7 @@ func isVoter(m *machine) bool    { return m.voter }
 func isOld(m *machine) bool      { return m.release != "" }
 func runs02(m *machine) bool     { return m.release == "0.2" }
 func before04(m *machine) bool   { return runs02(m) || m.release == "0.3" }
+func before05(m *machine) bool   { return before04(m) || m.release == "0.4" }
 func isCurrent(m *machine) bool  { return m.release == "" }
 func isOriginal(m *machine) bool { return m.original }
 
