@@ -1,17 +1,12 @@
-// This file makes links to topics, and turns the setting network.link into the settings that it stands for.
+// This file makes links to topics.
 
 package node
 
 import (
 	"cmp"
 	"context"
-	"slices"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
-	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
-	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 // Link returns the link with which any peer can subscribe to a published topic, or to any topic of an open network. ""
@@ -24,51 +19,4 @@ func (n *Node) Link(ctx context.Context, topic string) (invite.Link, error) {
 	}
 	link, err := n.admission.Link(ctx, cmp.Or(topic, n.Topics()[0]), advertised)
 	return link, public(err)
-}
-
-// applyLink adds the contents of a valid Network.Link to the settings. Applying it again changes nothing.
-func (c *Config) applyLink() {
-	link, err := invite.ParseLink(c.Network.Link)
-	if err != nil {
-		return // there is none, or Validate reports it
-	}
-	n, initial := &c.Network, DefaultConfig(c.Profile).Network
-	if n.Name == initial.Name {
-		n.Name = link.Network
-	}
-	if slices.Equal(n.Topics, initial.Topics) && !slices.Contains(c.Explicit, "network.topics") {
-		n.Topics = nil
-	}
-	if len(n.Authorities) == 0 {
-		n.Authorities = convert(link.Authorities, peer.ID.String)
-	}
-	seeds, _ := bootstrap.Dialable(addrs.WithIDs(link.Peers))
-	n.Topics, n.Bootstrap = withMissing(n.Topics, link.Topic), withMissing(n.Bootstrap, seeds...)
-}
-
-// withMissing returns a copy of list, followed by those of more that it lacks.
-func withMissing(list []string, more ...string) []string {
-	list = slices.Clone(list)
-	for _, s := range more {
-		if !slices.Contains(list, s) {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
-func (v *validator) link(c *NetworkConfig) {
-	if c.Link == "" {
-		return
-	}
-	const field, value = "network.link", "…" // it may be an invite, which is a secret
-	link, err := invite.ParseLink(c.Link)
-	if err != nil {
-		v.faults = append(v.faults, Fault{Field: field, Value: value, Want: err.Error(), Err: err})
-		return
-	}
-	v.require(c.Invite == "", field, value, "cannot be combined with network.invite, which makes the node a member: remove one of them")
-	v.require(!c.Private, field, value, "cannot be combined with network.private, which starts a new network: remove one of them")
-	isOther := c.Name != link.Network && c.Name != DefaultConfig(ProfileLAN).Network.Name
-	v.require(!isOther, field, value, "is for the network "+link.Network+": remove network.name")
 }

@@ -60,16 +60,3 @@ func (s *Service) checkLinkable(topic string) error {
 	}
 	return feature.NewError("not-allowed", nil, detail, "run 'p2pnode access publish TOPIC' on an authority, or use an invite")
 }
-
-// checkLink fails if a node that remembers a private network is given the link to another network.
-func (n *Network) checkLink(text string) error {
-	link, err := invite.ParseLink(text)
-	if err != nil || len(n.stored.Authorities) == 0 {
-		return nil // there is no link, since the configuration is valid
-	}
-	if link.Network == n.stored.Name && overlap(texts(link.Authorities), n.stored.Authorities) {
-		return nil
-	}
-	return feature.NewError("bad-config", nil, "the link is for another network, or other authorities, than this node belongs to",
-		leaveHint+", or choose another directory with --home")
-}

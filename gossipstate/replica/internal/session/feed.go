@@ -20,7 +20,14 @@ type Greeting struct {
 	Status string   `json:"status"`
 	Peers  []string `json:"peers,omitempty"`  // multiaddrs of other members, with /p2p/
 	Topics []string `json:"topics,omitempty"` // with StatusRefused: the published ones
+	Limit  string   `json:"limit,omitempty"`  // with StatusFull: LimitReaders or LimitSubnet, if a limit is the reason
 }
+
+// The values of Greeting.Limit. Releases before 0.7 send none.
+const (
+	LimitReaders = "readers" // the member serves as many readers as it is configured to
+	LimitSubnet  = "subnet"  // it serves as many as it allows from the reader's subnet
+)
 
 // The values of Greeting.Status. The stream continues only after StatusReader.
 const (
