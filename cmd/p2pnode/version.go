@@ -9,7 +9,7 @@ import (
 )
 
 // release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
-var release = "0.6.0"
+var release = "0.7.0"
 
 // The protocol and the data format of this program.
 const (
