@@ -34,18 +34,26 @@ func (l Link) String() string {
 	return b.encode(linkPrefix)
 }
 
-// ParseLink reads a link, ignoring white space and surrounding quotes. Errors wrap ErrBadLink and never quote the text, which
-// may be an invite.
+// ParseLink reads the link in a text of up to 256 KiB. The link may be wrapped over lines and surrounded by other text,
+// but the text must not hold two different links. Errors wrap ErrBadLink and never quote the text, which may be an
+// invite.
 func ParseLink(text string) (Link, error) {
-	f, err := decode(text, linkPrefix)
-	if _, notAnInvite := Parse(text); notAnInvite == nil {
-		err = errors.New("it is an invite")
-	}
-	if err == nil {
-		err = errors.Join(wire.CheckName("network", f.Network), wire.CheckName("topic", f.topic))
-	}
+	link, err := parseLink(text)
 	if err != nil {
 		return Link{}, fmt.Errorf("%w: %v; copy the whole line that 'p2pnode link' printed", ErrBadLink, err)
 	}
-	return Link{Network: f.Network, Topic: f.topic, Authorities: f.Authorities, Peers: f.Peers}, nil
+	return link, nil
+}
+
+func parseLink(text string) (Link, error) {
+	text, err := findLink(text)
+	if err != nil {
+		return Link{}, err
+	}
+	f, err := decode(text, linkPrefix)
+	if err != nil {
+		return Link{}, err
+	}
+	link := Link{Network: f.Network, Topic: f.topic, Authorities: f.Authorities, Peers: f.Peers}
+	return link, errors.Join(wire.CheckName("network", link.Network), wire.CheckName("topic", link.Topic))
 }

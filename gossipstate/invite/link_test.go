@@ -2,6 +2,7 @@ package invite
 
 import (
 	"crypto/ed25519"
+	"encoding/json"
 	"os"
 	"strings"
 	"testing"
@@ -48,4 +49,37 @@ func TestDamagedLinksAreRefused(t *testing.T) {
 	require.NotContains(t, err.Error(), token[len(tokenPrefix):])
 	_, err = Parse(text)
 	require.ErrorIs(t, err, ErrMalformed)
+}
+
+// The JavaScript client is tested with the same texts.
+func TestLinkIsFoundInPastedText(t *testing.T) {
+	file, err := os.ReadFile("testdata/pasted.json")
+	require.NoError(t, err)
+	var cases []struct{ Name, Text, Error string }
+	require.NoError(t, json.Unmarshal(file, &cases))
+	for _, c := range cases {
+		t.Run(c.Name, func(t *testing.T) {
+			link, other := specifiedLink(), specifiedLink()
+			other.Topic = "other"
+			for range 3 { // base64 ends in three ways
+				text := link.String()
+				fill := strings.NewReplacer("LINK", text, "OTHER", other.String(),
+					"HEAD", text[:70], "TAIL", text[70:], "BODY", text[len(linkPrefix):])
+				parsed, err := ParseLink(fill.Replace(c.Text))
+				if c.Error == "" {
+					require.NoError(t, err)
+					require.Equal(t, link, parsed)
+				} else {
+					require.ErrorIs(t, err, ErrBadLink)
+					require.ErrorContains(t, err, c.Error)
+				}
+				link.Topic += "x"
+			}
+		})
+	}
+}
+
+func TestOverlongTextIsNotSearched(t *testing.T) {
+	_, err := ParseLink(specifiedLink().String() + strings.Repeat(" ", maxPasted))
+	require.ErrorContains(t, err, "longer than 256 KiB")
 }

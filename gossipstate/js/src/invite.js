@@ -22,6 +22,14 @@ import { compareBytes, validName } from './wire.js'
 const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6, TOPIC = 10
 const ADMITTED = 1, UNKNOWN = 2, EXPIRED = 3, SPENT = 4, REVOKED = 5, FAILED = 6
 const TIMEOUT = 15_000
+const INVITE_PREFIX = 'p2pinv1_', LINK_PREFIX = 'p2plink1_'
+/** The length of the checksum, in bytes. */
+const CHECKSUM = 4
+/** Bounds the text that is searched for a link. Guess: a message or a page of a manual. */
+const MAX_PASTED = 256 << 10
+/** What may interrupt a link or an invite: white space, invisible characters and quotes. */
+const WRAPPING = /[\s\p{Cf}"']+/gu
+const LINK_START = new RegExp([...LINK_PREFIX].join(' ?'))
 
 /** A token does not admit the client. Trying again does not help. */
 export class InviteError extends Error {
@@ -43,7 +51,9 @@ export class InviteError extends Error {
  */
 export function parseInvite(token) {
   try {
-    const invite = decode(token, 'p2pinv1_')
+    const text = token.replace(WRAPPING, '')
+    wellFormed(text.startsWith(INVITE_PREFIX), 'the prefix is missing')
+    const invite = decode(cutAtChecksum(text.slice(INVITE_PREFIX.length)))
     wellFormed(invite.seed.length === 32 && invite.authorities.length > 0, 'a field is missing')
     return invite
   } catch {
@@ -52,28 +62,70 @@ export function parseInvite(token) {
 }
 
 /**
+ * Reads the link in a text. It may be wrapped over lines and surrounded by other text.
+ *
  * @param {string} text
  * @returns {Invite}
  */
 export function parseLink(text) {
   try {
-    const link = decode(text, 'p2plink1_')
+    const link = decode(findLink(text))
     wellFormed(validName(link.network) && validName(link.topic), 'a field is missing')
     return link
-  } catch {
-    throw new TypeError("the link is mistyped or incomplete: copy the whole line that 'p2pnode link' printed")
+  } catch (error) {
+    const reason = /** @type {Error} */ (error).message
+    throw new TypeError(`the link is mistyped or incomplete: ${reason}; copy the whole line that 'p2pnode link' printed`)
   }
 }
 
 /**
+ * Returns the body of the only intact link in a text.
+ *
  * @param {string} pasted
- * @param {string} prefix
  */
-function decode(pasted, prefix) {
-  const text = pasted.replace(/[\s"']/g, '')
-  const bytes = Uint8Array.from(atob(text.slice(prefix.length).replaceAll('-', '+').replaceAll('_', '/')), (c) => c.charCodeAt(0))
-  const body = bytes.subarray(0, -4)
-  wellFormed(text.startsWith(prefix) && compareBytes(sha256(body).subarray(0, 4), bytes.subarray(-4)) === 0, 'checksum')
+function findLink(pasted) {
+  if (pasted.length > MAX_PASTED) throw new Error(`the text is longer than ${MAX_PASTED >> 10} KiB`)
+  const text = pasted.replace(WRAPPING, ' '), candidates = text.split(LINK_START).slice(1)
+  const [body, ...others] = candidates.map(cutAtChecksum).filter((found) => found.length > 0)
+  if (others.some((other) => compareBytes(other, body) !== 0)) throw new Error('the text holds two different links')
+  if (body) return body
+  if (candidates.length > 0) throw new Error('its checksum does not match')
+  throw new Error(text.includes(INVITE_PREFIX) ? 'it is an invite' : `it must begin with ${LINK_PREFIX}`)
+}
+
+/**
+ * Returns the longest body that the start of text encodes together with its checksum; it is empty if there is none.
+ * Only the checksum tells the last line of a wrapped link from the words that follow it.
+ *
+ * @param {string} text
+ */
+function cutAtChecksum(text) {
+  let run = text.split(/[^\w -]/, 1)[0].replaceAll(' ', '')
+  if (run.length % 4 === 1) run = run.slice(0, -1) // it completes no byte
+  const binary = atob(run.replaceAll('-', '+').replaceAll('_', '/'))
+  const bytes = Uint8Array.from(binary, (c) => c.charCodeAt(0)), hash = sha256.create()
+  let length = 0
+  for (let end = 1; end + CHECKSUM <= bytes.length; end++) {
+    const sum = hash.update(bytes.subarray(end - 1, end)).clone().digest()
+    if (compareBytes(sum.subarray(0, CHECKSUM), bytes.subarray(end, end + CHECKSUM)) === 0) length = end
+  }
+  return bytes.subarray(0, endsWord(text, Math.ceil((length + CHECKSUM) * 4 / 3)) ? length : 0)
+}
+
+/**
+ * Reports whether a word of text ends after count characters other than spaces.
+ *
+ * @param {string} text
+ * @param {number} count
+ */
+function endsWord(text, count) {
+  let at = 0
+  for (let i = 0; i < count; i++) at += text[at] === ' ' ? 2 : 1
+  return !/[a-z0-9]/i.test(text.charAt(at))
+}
+
+/** @param {Uint8Array} body */
+function decode(body) {
   /** @type {Invite} */
   const invite = { seed: new Uint8Array(), topic: '', network: '', expires: 0, authorities: [], peers: [] }
   const idOf = (/** @type {Uint8Array} */ id) => peerIdOf(bytesToHex(id.subarray(-32)))
