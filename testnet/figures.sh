@@ -6,8 +6,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 all=(detection loss overload curve conditions crowded lone rates feed idle writes links growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
-release=d4c10ea1 # 0.5, as in compare/build.go
-both=p2pnode,p2pnode-0.5
+release=2c1f8dee # 0.6, as in compare/build.go
+both=p2pnode,p2pnode-0.6
 three=$both,gossipsub
 status=0
 
@@ -54,9 +54,9 @@ step_idle() {
 	local flags=(-measures idle -nodes 32 -idle-settle 80s -idle 45s)
 	rm -rf "$programs/release" && mkdir "$programs/release"
 	git archive "$release" | tar -x -C "$programs/release"
-	go -C "$programs/release" build -o "$programs/p2pnode-0.5" ./cmd/p2pnode
+	go -C "$programs/release" build -o "$programs/p2pnode-0.6" ./cmd/p2pnode
 	# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.5" | sed 's/^p2pnode /p2pnode-0.5 /' &
+	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.6" | sed 's/^p2pnode /p2pnode-0.6 /' &
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait
 }
