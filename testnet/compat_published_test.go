@@ -22,6 +22,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
@@ -79,20 +80,44 @@ func (n feedNet) startReader(pn planned) {
 	n.startWithFlags(pn, "--topic", "prices", "--authority", n.idOf("n1"), "--bootstrap", n.authorityAddress())
 }
 
-// consulRequest returns the body of the authority's response, which must be successful.
-func (n feedNet) consulRequest(method, path, body string) string {
+// consulResponse returns the status and the body of the authority's response.
+func (n feedNet) consulResponse(method, path, body string) (status int, answer string) {
 	n.t.Helper()
-	var answer []byte
+	url := "http://" + n.consul + "/v1/" + path
+	request, err := http.NewRequestWithContext(n.t.Context(), method, url, strings.NewReader(body))
+	require.NoError(n.t, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(n.t, err)
+	defer response.Body.Close()
+	data, err := io.ReadAll(response.Body)
+	require.NoError(n.t, err)
+	return response.StatusCode, string(data)
+}
+
+// consulRequest returns the body of the authority's response, which must be successful.
+func (n feedNet) consulRequest(method, path, body string) (answer string) {
+	n.t.Helper()
 	n.poll(n.within(soon), method+" "+path, func() (any, bool) { // the catalog is unavailable just after a start
-		request, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.consul+"/v1/"+path, strings.NewReader(body))
-		require.NoError(n.t, err)
-		response, err := http.DefaultClient.Do(request)
-		require.NoError(n.t, err)
-		defer response.Body.Close()
-		answer, err = io.ReadAll(response.Body)
-		return string(answer), err == nil && response.StatusCode == http.StatusOK
+		var status int
+		status, answer = n.consulResponse(method, path, body)
+		return answer, status == http.StatusOK
 	})
-	return string(answer)
+	return answer
+}
+
+// awaitChecks waits until the checks of a service have the given statuses, by their IDs.
+func (n feedNet) awaitChecks(service string, want map[string]string) {
+	n.t.Helper()
+	n.poll(n.within(soon), fmt.Sprint("the checks ", want), func() (any, bool) {
+		var checks []struct{ CheckID, Status string }
+		answer := n.consulRequest(http.MethodGet, "health/checks/"+service, "")
+		require.NoError(n.t, json.Unmarshal([]byte(answer), &checks))
+		got := map[string]string{}
+		for _, c := range checks {
+			got[c.CheckID] = c.Status
+		}
+		return got, maps.Equal(got, want)
+	})
 }
 
 func TestMakeFixturesOfFeed(t *testing.T) {
@@ -163,14 +188,24 @@ func localRecord(t *testing.T, home, name string) (record []byte) {
 	return record
 }
 
+// fixtureID returns the peer ID of a data directory among the fixtures.
+func fixtureID(t *testing.T, home string) peer.ID {
+	t.Helper()
+	dir := t.TempDir()
+	copyFiles(t, home, dir, []string{"identity.key"}) // with the mode that LoadIdentity requires
+	key, err := node.LoadIdentity(filepath.Join(dir, "identity.key"))
+	require.NoError(t, err)
+	id, err := peer.IDFromPrivateKey(key)
+	require.NoError(t, err)
+	return id
+}
+
 // requireMark checks that the authority's data directory has a mark for the retired member.
 func requireMark(t *testing.T, home string) {
 	t.Helper()
-	dir := t.TempDir()
-	copyFiles(t, filepath.Join(feedFixtures, "n4"), dir, []string{"identity.key"})
-	key, err := node.LoadIdentity(filepath.Join(dir, "identity.key"))
+	key, err := fixtureID(t, filepath.Join(feedFixtures, "n4")).ExtractPublicKey()
 	require.NoError(t, err)
-	owner, err := key.GetPublic().Raw()
+	owner, err := key.Raw()
 	require.NoError(t, err)
 	require.True(t, bytes.Contains(localRecord(t, home, "received/main"), owner), "there is no mark for n4")
 }
@@ -245,19 +280,8 @@ func TestCompatFixtureOfFeedKeepsBothChecksOfAService(t *testing.T) {
 	t.Parallel()
 	n := openFeed(t)
 	n.startAuthority()
-	awaitChecks := func(want map[string]string) {
-		n.poll(n.within(soon), fmt.Sprint("the checks ", want), func() (any, bool) {
-			var checks []struct{ CheckID, Status string }
-			require.NoError(t, json.Unmarshal([]byte(n.consulRequest(http.MethodGet, "health/checks/web", "")), &checks))
-			got := map[string]string{}
-			for _, c := range checks {
-				got[c.CheckID] = c.Status
-			}
-			return got, maps.Equal(got, want)
-		})
-	}
 	n.consulRequest(http.MethodPut, "agent/check/pass/first", "")
-	awaitChecks(map[string]string{"first": "passing", "second": "critical"})
+	n.awaitChecks("web", map[string]string{"first": "passing", "second": "critical"})
 	n.consulRequest(http.MethodPut, "agent/check/pass/second", "")
-	awaitChecks(map[string]string{"first": "passing", "second": "passing"})
+	n.awaitChecks("web", map[string]string{"first": "passing", "second": "passing"})
 }

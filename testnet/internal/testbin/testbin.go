@@ -17,7 +17,7 @@ import (
 )
 
 // Releases names the released versions, oldest first.
-var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5"}
+var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6"}
 
 // Latest is the newest release.
 var Latest = Releases[len(Releases)-1]
@@ -29,6 +29,7 @@ var Commits = map[string]string{
 	"0.3": "c51c75cc769f2e3a9f7c96bdf0d783723c481fc4",
 	"0.4": "1e2383e415fb8aa7ccd5145c96397d3cb7afdb59",
 	"0.5": "d4c10ea15cc561eca91c0e4cd9ae55882d24ba80",
+	"0.6": "2c1f8dee3e251fd2a5e65cd7022baa8efd612492",
 }
 
 const (
