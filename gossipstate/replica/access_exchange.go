@@ -307,7 +307,7 @@ func closedAsNonMember(err error) bool {
 func (t *loop) notAdmitted() error {
 	r := t.r
 	if t.wantsFeed() {
-		return r.notPublished(r.Topics(), t.feed.published)
+		return t.readerRefusal()
 	}
 	if _, err := OwnerOf(r.host.ID()); err != nil {
 		return fmt.Errorf("%w: network %q admits only members, and a member needs an Ed25519 key, which %s does not have",

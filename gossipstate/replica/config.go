@@ -97,6 +97,7 @@ type Config struct {
 	// and dial this node without having met it. Default false.
 	AdvertiseAddrs bool
 	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
+	// New and Subscribe return ErrForeignStore if it was used with another Network; see also CheckStore.
 	Store *store.Store
 	// Gate enables access control: only peers to which an authority has granted membership take part. Create pubsub on the host
 	// that Gate.Guard returns; otherwise PullOnly is set, so that no rumor reaches a non-member. The default, nil, means an open
@@ -111,8 +112,9 @@ type Config struct {
 	// AwaitGrant keeps a node that has never been admitted from becoming a reader of its published topics. Set it while
 	// the node redeems an invite. Default false.
 	AwaitGrant bool
-	// Reader means that the host is meant to read published topics, and expects no grant. A refusal is explained accordingly.
-	// A Follower then also uses a pubsub that was not created on Gate.Guard, but forwards nothing on it. Default false.
+	// Reader means that the host is meant to read, and expects no grant. A refusal is explained accordingly. A Follower then gives
+	// other peers no state: it answers no syncs, returns no lost writes and forwards no rumors, so it can use a pubsub that was not
+	// created on Gate.Guard. If all Peers have IDs, it uses only those and the members that they know. Default false.
 	Reader bool
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
 	// connections that it has no room for. With the default, false, it never closes a connection.

@@ -44,7 +44,7 @@ type Contact struct {
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
 	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, or if a reader's topic is not
-	// published.
+	// published. For either kind of reader, it wraps ErrTooManyReaders while it waits for a member that has room.
 	Err error `json:"-"`
 	// Reader reports whether the node reads published topics, or tries to, and so cannot change who is a member.
 	Reader bool `json:"-"`

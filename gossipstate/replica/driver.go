@@ -3,6 +3,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -30,7 +31,8 @@ func (r *Replica) holderConfig() holder.Config {
 	c := &r.cfg
 	cfg := holder.Config{
 		Self: r.self, Network: c.Network, Topics: c.Topics, Store: r.store,
-		Follower: r.follows, Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Large: r.domain("").Large,
+		Follower: r.follows, ReadsOnly: r.readsOnly(),
+		Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Large: r.domain("").Large,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Retention:  keeper.Retention{Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL},
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
@@ -169,7 +171,7 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now tim
 	case t.view.IsRefused() && t.wantsFeed():
 		fault = t.notAdmitted()
 	}
-	d.t.r.publishContacts(d.t.view, fault, d.t.wantsFeed())
+	d.t.r.publishContacts(d.t.view, cmp.Or(fault, d.t.limitError(now)), d.t.wantsFeed())
 	d.t.r.clock.compare(neighbours, alone)
 }
 

@@ -90,3 +90,30 @@ func TestSubscriberThatConnectsJustBeforeTheTopicIsPublishedGetsRumors(t *testin
 		require.Equal(t, uint64(1), f.authority.count(CountReaders, "accepted"), "it has kept its connection")
 	})
 }
+
+func TestRunningReaderAsksForANewLinkWhenItsMemberHasAnotherAuthority(t *testing.T) {
+	for name, options := range map[string][]nodeOption{"node": nil, "follower": {asFollower(), asGuest()}} {
+		t.Run(name, func(t *testing.T) {
+			onFeed(t, 1, func(t *testing.T, f *feedNet) {
+				member := f.members[0]
+				reader := f.reader(member, options...)
+				f.authority.kill()
+				member.kill()
+
+				key := newKey(t)
+				f.authority = f.start(withKey(key), underAuthorities(key))
+				member = f.start(withKey(member.key), underAuthorities(key))
+				f.authority.grant(t, member)
+				require.NoError(t, f.publish("main"))
+				member.reach(f.authority)
+				within(t, time.Minute, "the member serves readers", func() bool { return member.gate.server() != nil })
+				reader.reach(member)
+
+				reader.comesToBe(ContactNotAdmitted)
+				require.ErrorIs(t, reader.Contacts()[1].Err, ErrNotAdmitted)
+				require.ErrorContains(t, reader.Contacts()[1].Err, "other authorities than this reader; ask its operator for a new link")
+				require.Equal(t, "3", reader.get(t, "tea"))
+			})
+		})
+	}
+}

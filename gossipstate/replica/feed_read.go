@@ -4,6 +4,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
@@ -24,10 +26,15 @@ import (
 // feedPause is the shortest time between two rounds of syncs. Guess.
 const feedPause = 250 * time.Millisecond
 
+// ErrTooManyReaders means that the members which a reader has reached serve as many readers as their limits allow.
+var ErrTooManyReaders = errors.New("too many readers")
+
 // feedState is what the feed streams of a reader have shown.
 type feedState struct {
 	fetching  bool     // a member has accepted the stream that is running
 	published []string // according to the member that has refused this node last; nil if it named none
+	replaced  bool     // the member that has answered last has other authorities than this node
+	limited   error    // wraps ErrTooManyReaders; nil once a member has had room
 }
 
 // IsReader reports whether this node reads published topics without being a member. It then refuses all writes.
@@ -58,11 +65,11 @@ func (r *Replica) readFeeds(ctx context.Context) {
 		case <-time.After(interval):
 			interval = min(2*interval, r.cfg.AntiEntropy)
 		}
-		mayRead := false
-		if r.do(ctx, func(t *loop) { mayRead = t.view.MayRead() }) != nil || !mayRead {
+		var mayRead bool
+		var sources []network.Conn
+		if r.do(ctx, func(t *loop) { mayRead, sources = t.view.MayRead(), t.feedSources() }) != nil || !mayRead {
 			return
 		}
-		sources := slices.DeleteFunc(r.bare.Network().Conns(), func(c network.Conn) bool { return !r.offersFeed(c) })
 		for _, c := range sources {
 			greeting, err := r.readFeed(ctx, c.RemotePeer())
 			r.do(ctx, func(t *loop) { t.feedEnded(c.RemotePeer(), greeting, err) })
@@ -74,6 +81,13 @@ func (r *Replica) readFeeds(ctx context.Context) {
 			wait.Sleep(ctx, feedPause)
 		}
 	}
+}
+
+// feedSources returns the connections on which this node asks for the published topics.
+func (t *loop) feedSources() []network.Conn {
+	return slices.DeleteFunc(t.r.bare.Network().Conns(), func(c network.Conn) bool {
+		return !t.r.offersFeed(c) || !t.isOfNetwork(c.RemotePeer())
+	})
 }
 
 // offersFeed reports whether the peer on c serves readers, and is a member or was chosen by this host.
@@ -118,11 +132,18 @@ func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 		t.r.log.Debug("cannot read the published topics", "peer", p, "status", g.Status, "error", err)
 		t.holder.LoseSource(id)
 	}
+	if err == nil || errors.Is(err, holder.ErrOtherAuthorities) {
+		t.feed.replaced = err != nil
+	}
 	if g.Status == session.StatusRefused && t.view.MayRead() {
 		invalid := func(name string) bool { return wire.CheckName("", name) != nil }
 		t.feed.published = slices.DeleteFunc(g.Topics[:min(len(g.Topics), wire.MaxTopics)], invalid)
 		t.holder.RefusedBy(id, nil)
 	}
+	if errors.Is(err, holder.ErrOtherAuthorities) && t.view.MayRead() {
+		t.holder.RefusedBy(id, nil)
+	}
+	t.noteRoom(p, g)
 	if g.Status == session.StatusReader || g.Status == session.StatusFull {
 		t.rememberNode(p)
 		t.rememberReferrals(g.Peers)
@@ -133,6 +154,40 @@ func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	if err != nil && !t.r.isConnected(p) {
 		t.connectionLost(p) // a relay may have ended the connection in the middle of a transfer
 	}
+}
+
+// noteRoom records whether the member p had room for this reader.
+func (t *loop) noteRoom(p peer.ID, g session.Greeting) {
+	if g.Status == session.StatusReader {
+		t.feed.limited = nil
+	}
+	if g.Status != session.StatusFull {
+		return
+	}
+	cause := "has no room for another reader of the topic; try again later"
+	switch g.Limit {
+	case session.LimitReaders:
+		cause = "has reached its limit of readers; ask its operator to raise network.max_readers"
+	case session.LimitSubnet:
+		cause = "has reached its limit of readers from this subnet; let programs here share one reading node"
+	default:
+		if t.feed.limited != nil {
+			return // p may only lack the topic, so another member's cause says more
+		}
+	}
+	limited := fmt.Errorf("%w: member %s %s", ErrTooManyReaders, p, cause)
+	if t.feed.limited == nil {
+		t.r.log.Warn("a member does not serve this reader; trying others", "error", limited)
+	}
+	t.feed.limited = limited
+}
+
+// limitError returns an ErrTooManyReaders or nil. The other members have Config.FirstSync to serve this reader.
+func (t *loop) limitError(now time.Time) error {
+	if outage := t.redial.since; outage.IsZero() || now.Sub(outage) < t.r.cfg.FirstSync {
+		return nil
+	}
+	return t.feed.limited
 }
 
 // rememberReferrals adds the members that a greeting names to those that this node dials when it is not served.
@@ -161,7 +216,16 @@ func (t *loop) asksFeedOf(p peer.ID) bool {
 
 // wantsFeed reports whether the advice for a reader applies to this node, and not that for a member.
 func (t *loop) wantsFeed() bool {
-	return t.view.Reads() || (t.view.MayRead() && (t.r.cfg.Reader || len(t.feed.published) > 0))
+	return t.view.Reads() || (t.view.MayRead() && (t.r.cfg.Reader || t.feed.replaced || len(t.feed.published) > 0))
+}
+
+// readerRefusal returns the error of a reader that a member has refused.
+func (t *loop) readerRefusal() error {
+	if t.feed.replaced {
+		return fmt.Errorf("%w: the members of network %q have other authorities than this reader; ask its operator for a new link",
+			ErrNotAdmitted, t.r.cfg.Network)
+	}
+	return t.r.notPublished(t.r.Topics(), t.feed.published)
 }
 
 // notPublished returns the error of a reader that wants topics, of which none is published.

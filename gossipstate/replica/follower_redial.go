@@ -117,13 +117,18 @@ func (t *loop) loadKnown() {
 		d.known = append(d.known, &target{info: given, given: given.Addrs, chosen: true})
 	}
 	t.rng.Shuffle(len(d.known), func(i, j int) { d.known[i], d.known[j] = d.known[j], d.known[i] }) // spreads the load
-	var nodes []peer.AddrInfo
-	if d.stored, _ = t.view.Disk.Record(knownRecord); json.Unmarshal(d.stored, &nodes) != nil {
-		return // a damaged record is treated like a missing one
-	}
-	for _, node := range nodes {
+	d.stored, _ = t.view.Disk.Record(knownRecord)
+	for _, node := range decodeKnown(d.stored) {
 		d.remember(node)
 	}
+}
+
+// decodeKnown returns the nodes in a knownRecord. A damaged record is treated like a missing one.
+func decodeKnown(record []byte) (nodes []peer.AddrInfo) {
+	if json.Unmarshal(record, &nodes) != nil {
+		return nil
+	}
+	return nodes
 }
 
 // saveKnown stores the known nodes if they have changed. The next call retries a failure.
@@ -205,6 +210,7 @@ func (t *loop) dialRound(topic string, now time.Time) {
 		d.next = now.Add(slowRedial)
 	}
 	t.guessFromPeerstore()
+	t.linkLateMembers()
 	for _, known := range d.known {
 		if known.stop == nil && count > 0 {
 			t.startDialling(known)

@@ -138,6 +138,9 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 // connected creates the link to a peer that supports the sync protocol and schedules a sync. A peer that has stopped supporting the
 // protocol is no longer used.
 func (t *loop) connected(p peer.ID) {
+	if !t.isOfNetwork(p) {
+		return
+	}
 	isNode := t.r.speaks(p, t.r.beatProtocol())
 	switch {
 	case t.r.follows && isNode:

@@ -33,6 +33,9 @@ type database interface {
 	Close() error
 }
 
+// Path returns the path that was given to Open.
+func (s *Store) Path() string { return s.path }
+
 // Close waits for running calls to return, applies and removes the redo log, and closes the file. If the log cannot be applied, as on a
 // full disk, it stays for the next Open; that is not an error. Later calls return ErrClosed, except that a second Close returns nil.
 func (s *Store) Close() error {

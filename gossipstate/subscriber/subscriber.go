@@ -31,10 +31,14 @@ import (
 type Config struct {
 	// Host is the application's host, which it still owns. If it is nil, Open makes one with a new key that dials through relays
 	// and punches holes. For that it listens on random ports, unless the link has only loopback addresses.
+	//
+	// A host serves one network of each name. Open therefore also makes a host if another subscription or a replica uses the
+	// link's network name on this one, or if PubSub is nil and an earlier Open has made this host's pubsub.
 	Host host.Host
 	// PubSub is the application's pubsub on Host. It is required if there is one, and otherwise Open makes it.
 	PubSub *pubsub.PubSub
-	// Store keeps the keys and the addresses of members across restarts. The application still owns it.
+	// Store keeps the keys and the addresses of members across restarts. The application still owns it. It serves one
+	// subscription at a time, and only links to the network that it was first used with.
 	Store *store.Store
 	// MaxMemory is replica.Config.MaxMemory, in bytes. 0 selects its default.
 	MaxMemory int
@@ -55,7 +59,10 @@ type Subscription struct {
 // Open subscribes to the topic of a link. It returns when it has the topic's keys: from a member, or at once if the Store has
 // some. It keeps dialling until then, so ctx should have a deadline. ctx bounds only this call.
 //
-// Errors: invite.ErrBadLink, replica.ErrNotAdmitted if the topic is not published, and those of replica.Follower.AwaitSync.
+// A subscription only reads: it gives the network's nodes no keys and no members.
+//
+// Errors: invite.ErrBadLink; replica.ErrForeignStore; replica.ErrNotAdmitted if the topic is not published or the network has
+// other authorities now; replica.ErrTooManyReaders together with the error of ctx; and those of replica.Follower.AwaitSync.
 func Open(ctx context.Context, link string, cfg Config) (*Subscription, error) {
 	parsed, err := invite.ParseLink(link)
 	if err != nil {
@@ -74,7 +81,8 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 	if cfg.MaxMemory != 0 {
 		follow.MaxMemory = cfg.MaxMemory
 	}
-	if follow.Reader = len(link.Authorities) > 0; follow.Reader {
+	follow.Reader = true
+	if len(link.Authorities) > 0 {
 		if follow.Gate, err = replica.NewGate(link.Authorities...); err != nil {
 			return fmt.Errorf("%w: %w", invite.ErrBadLink, err)
 		}
@@ -82,7 +90,13 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 	if cfg.Host == nil && cfg.PubSub != nil {
 		return errors.New("subscriber: Config.PubSub needs its Config.Host")
 	}
-	if cfg.Host == nil {
+	if cfg.Store != nil {
+		if err := s.claimStore(link, cfg); err != nil {
+			return err
+		}
+	}
+	if cfg.Host == nil || !s.claimHost(link, cfg) {
+		cfg.PubSub = nil
 		if cfg.Host, err = newHost(link.Peers); err != nil {
 			return err
 		}
@@ -118,6 +132,9 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 		return err
 	}
 	if err = follower.AwaitSync(ctx); err != nil && ctx.Err() != nil {
+		if cause := topic.Contact().Err; cause != nil {
+			err = fmt.Errorf("%w: %w", cause, err)
+		}
 		tried := invite.Token{Peers: link.Peers}.Endpoints()
 		return fmt.Errorf("no member has sent topic %s; tried %s: %w", link.Topic, strings.Join(tried, ", "), err)
 	}

@@ -126,6 +126,9 @@ func (s *Sync) NoteCaughtUp() {
 		h.setRefused(false)
 	}
 	for _, name := range h.names {
+		if h.cfg.ReadsOnly {
+			s.pullWithheld(h.topics[name])
+		}
 		if s.isComplete(name) {
 			s.noteWithheld(name)
 			h.Contact.Synced(name, s.peer, s.TheirContact(name))

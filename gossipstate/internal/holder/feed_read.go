@@ -10,13 +10,15 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// publicListsRecord names a reader's public lists among the local records of the store.
-const publicListsRecord = "public-lists"
+// ErrOtherAuthorities means that a member has the lists of other authorities than a reader knows. The reader can then verify
+// nothing that they grant or write.
+var ErrOtherAuthorities = errors.New("the member has other authorities")
 
 // Reads reports whether this node is a reader.
 func (v *View) Reads() bool { return v.reads }
@@ -50,7 +52,7 @@ func (h *Holder) loadPublicLists() {
 	if !h.cfg.MayRead {
 		return
 	}
-	record, _ := h.Disk.Record(publicListsRecord) // damaged lists are fetched again
+	record, _ := h.Disk.Record(feed.ListsRecord) // damaged lists are fetched again
 	h.access.public.Decode(record, h.env.Now())
 	h.setReads(h.access.public.Access(h.cfg.Authorities).Held())
 }
@@ -61,7 +63,7 @@ func (h *Holder) savePublicLists() {
 	if h.Reads() {
 		record = h.access.public.Encode()
 	}
-	if h.Disk.SetRecord(publicListsRecord, record) != nil {
+	if h.Disk.SetRecord(feed.ListsRecord, record) != nil {
 		h.count(countStoreFailed, "others")
 	}
 }
@@ -104,13 +106,19 @@ func (s *Sync) takeFeed(topic string, v *wire.Verified, now time.Time) {
 	} else {
 		_, _, err = h.Receive(h.topics[topic], v, Arrival{From: s.peer, Cause: CauseSync}, now)
 	}
-	if errors.Is(err, gossipstate.ErrDiverged) { // the owner has lost writes, and no member takes them back from a reader
-		h.Life.Discard(topic, owner, now)
-		h.runLifetime(now)
-	}
+	h.discardDiverged(topic, owner, err, now)
 	if err != nil {
 		s.snapshots[policy.Key{Topic: topic, Owner: owner}] = true
 	}
+}
+
+// CheckAuthorities returns ErrOtherAuthorities if a member holds lists, and none of them is that of an authority of this node.
+func (s *Sync) CheckAuthorities(theirs []wire.Item) error {
+	list := s.h.access.public.Access(s.h.cfg.Authorities)
+	if len(theirs) > 0 && !slices.ContainsFunc(theirs, func(it wire.Item) bool { return list.Authority(it.Owner) }) {
+		return ErrOtherAuthorities
+	}
+	return nil
 }
 
 // UsePublicLists puts the fetched lists in force. It returns the topics to fetch from the peer, if the lists name it.

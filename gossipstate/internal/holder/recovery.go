@@ -90,12 +90,14 @@ func (h *Holder) withholds(tt *Topic, want wire.Want, p gossipstate.ID) bool {
 	return true
 }
 
-// pruneMissing forgets the missing states that have arrived or whose holders have disconnected.
+// pruneMissing forgets the missing states that have arrived, or whose holders have disconnected or only read.
 func (h *Holder) pruneMissing() {
 	maps.DeleteFunc(h.recovery.missing, func(key fetchKey, want wire.Want) bool {
 		tt := h.topics[key.topic]
-		return h.recovery.checked || h.links[key.peer] == nil ||
-			!tt.Lacks(want.Generation, want.Version) || tt.lost.Has(want.Generation, want.Version)
+		if l := h.links[key.peer]; h.recovery.checked || l == nil || !l.TakesSyncs {
+			return true
+		}
+		return !tt.Lacks(want.Generation, want.Version) || tt.lost.Has(want.Generation, want.Version)
 	})
 }
 

@@ -6,11 +6,13 @@ package holder
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
@@ -20,8 +22,39 @@ import (
 // scheduleRecovery schedules a pull from the owner of d, which was refused because it lacks writes that this replica holds.
 func (h *Holder) scheduleRecovery(tt *Topic, d *gossipstate.Digest, now time.Time) {
 	h.count(countDropped, "diverged")
+	if h.cfg.ReadsOnly {
+		return // its next sync shows whether its member has those writes: see discardDiverged
+	}
 	if h.requestPull(tt, d.Owner, d.Owner, now) && h.pulls.Diverged(tt.Key(d.Owner), d, now) {
 		h.driver.Log(Debug, "a member has lost writes that this node holds; handing them back", "peer", h.env.Name(d.Owner), "topic", tt.Name)
+	}
+}
+
+// discardDiverged drops the copy of owner if err shows that a member's copy lacks some of its writes, and reports whether it did.
+// It is for a node that returns no lost writes, and would otherwise never agree with the members again.
+func (h *Holder) discardDiverged(topic string, owner wire.ID, err error, now time.Time) bool {
+	if !errors.Is(err, gossipstate.ErrDiverged) {
+		return false
+	}
+	h.Life.Discard(topic, owner, now)
+	h.runLifetime(now)
+	return true
+}
+
+// pullWithheld requests the snapshot of a current peer that has not sent its new generation in a complete sync. The peer has
+// lost writes that this node holds, and would wait for them.
+func (s *Sync) pullWithheld(tt *Topic) {
+	h := s.h
+	held, isHeld := tt.State.Item(s.peer)
+	running, _ := h.Members().State.Item(s.peer)
+	if !isHeld || held.Generation >= running.Generation || s.TheirContact(tt.Name) != contact.Current {
+		return
+	}
+	if equal, err := s.Agrees(tt.Name); equal || err != nil {
+		return
+	}
+	if h.requestPull(tt, s.peer, s.peer, h.env.Now()) {
+		h.pulls.WantSnapshot(tt.Key(s.peer))
 	}
 }
 

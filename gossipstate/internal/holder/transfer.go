@@ -95,6 +95,9 @@ func SizeOf(entries []wire.Entry) (bytes int) {
 // with the peer has sent.
 func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool) (updates []wire.SyncUpdate, left []wire.Want) {
 	h, state := s.h, s.h.topics[topic].State
+	if h.cfg.ReadsOnly {
+		return nil, nil
+	}
 	bytes := 0
 	for len(wants) > 0 && len(updates) < BatchUpdates && bytes < BatchBytes {
 		want := wants[0]
@@ -142,6 +145,9 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 	s.transfer.partial = wire.Item{}
 	a := Arrival{From: s.peer, Cause: CauseSync, lists: s.Lists, Age: u.Age, beat: u.Beat}
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted
+	if h.cfg.ReadsOnly && h.discardDiverged(u.Topic, u.Update.Digest.Owner, err, now) {
+		outcome, _, err = h.Receive(h.topics[u.Topic], v, a, now)
+	}
 	switch {
 	case err == nil && outcome == gossipstate.Applied:
 		s.repaired++

@@ -94,11 +94,21 @@ func (ps *Pulls) Gap(key Key, d wire.Digest) bool {
 	return true
 }
 
+// snapshotAfter is the number of root mismatches after which a pull asks for the snapshot.
+const snapshotAfter = 2
+
 // Mismatch records a root mismatch for the pending pull of key. The cause is a fork, or an owner that lost its store.
 func (ps *Pulls) Mismatch(key Key) {
 	if p := ps.byKey[key]; p != nil {
 		p.mismatches++
 		p.refused = wire.Item{} // the owner has merged the writes that it had lost
+	}
+}
+
+// WantSnapshot makes the pending pull of key ask for the whole copy.
+func (ps *Pulls) WantSnapshot(key Key) {
+	if p := ps.byKey[key]; p != nil {
+		p.mismatches = max(p.mismatches, snapshotAfter)
 	}
 }
 
@@ -195,7 +205,7 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 		p.tries++
 		ps.running++
 		attempts = append(attempts, PullAttempt{
-			Key: p.key, From: from, Recovery: p.isRecovery(), Snapshot: p.mismatches >= 2,
+			Key: p.key, From: from, Recovery: p.isRecovery(), Snapshot: p.mismatches >= snapshotAfter,
 			pull: p, established: v.Established(from),
 		})
 	}

@@ -25,8 +25,14 @@ func GreetFeed(s *holder.Sync) *Machine {
 // ReadFeed returns the exchange that fetches the public lists, and then the published topics.
 func ReadFeed(s *holder.Sync) *Machine {
 	m := &Machine{sync: s}
-	readPublished := func() { m.readTopics(s.UsePublicLists(), 0) }
-	m.fetchListed(wire.Members, func() { m.decide(readPublished) })
+	readPublished := func() error {
+		if err := s.CheckAuthorities(m.Items.Items); err != nil {
+			return err
+		}
+		m.readTopics(s.UsePublicLists(), 0)
+		return nil
+	}
+	m.fetchListed(wire.Members, func() { m.try(readPublished) })
 	return m
 }
 

@@ -13,6 +13,9 @@ import (
 
 // This file holds the public lists, on a member and on a reader.
 
+// ListsRecord names a reader's public lists among the local records of the store.
+const ListsRecord = "public-lists"
+
 // Lists is the state in which each authority's copy is its public list.
 type Lists struct {
 	*gossipstate.State
@@ -66,10 +69,19 @@ func (l *Lists) Encode() []byte {
 
 // Decode adds what Encode has returned. It skips damaged lists, which the reader then fetches again.
 func (l *Lists) Decode(record []byte, now time.Time) {
-	var lists [][]byte
-	_ = json.Unmarshal(record, &lists)
-	for _, encoded := range lists {
-		u, _ := wire.UnmarshalUpdate(encoded)
-		l.restore(u, now)
+	for _, list := range StoredLists(record) {
+		l.restore(list, now)
 	}
+}
+
+// StoredLists returns the well-formed lists in a result of Lists.Encode. They are not verified.
+func StoredLists(record []byte) (lists []wire.Update) {
+	var all [][]byte
+	_ = json.Unmarshal(record, &all)
+	for _, encoded := range all {
+		if list, err := wire.UnmarshalUpdate(encoded); err == nil {
+			lists = append(lists, list)
+		}
+	}
+	return lists
 }
