@@ -184,16 +184,17 @@ type NetworkConfig struct {
 	// and addresses, and makes this node a member. It may stay set afterwards. P2PNODE_INVITE sets it too.
 	Invite string `toml:"invite" flag:"invite" help:"token with which to join a private network, or @FILE; also P2PNODE_INVITE"`
 
-	// Link is what p2pnode link prints. It supplies the network's name and authorities, and adds its topic and addresses to Topics and
-	// Bootstrap; the topic replaces the default. The node becomes a reader of a published topic, or a member of an open network.
-	Link string `toml:"link" flag:"link" help:"link to a topic, from 'p2pnode link': read a published topic, or join an open network"`
+	// Link is what p2pnode link prints, or @FILE for a file that holds it. It supplies the network's name and authorities, and adds
+	// its topic and addresses to Topics and Bootstrap; the topic replaces the default. The node becomes a reader of a published topic,
+	// or a member of an open network. P2PNODE_LINK sets it too.
+	Link string `toml:"link" flag:"link" help:"link from 'p2pnode link', or @FILE: read a published topic, or join an open network; also P2PNODE_LINK"`
 
 	// Topics lists the state topics to join, each 1 to 32 characters of [a-z0-9-]. The first is used when a request names no topic.
 	// Every node also joins the topic members. A node keeps the whole state of each topic in memory.
 	Topics []string `toml:"topics" range:"1 to 16" default:"main" reload:"true" flag:"topic" help:"state topics to join; the first is the default"`
 
 	// MDNS enables peer discovery on the local link by multicast DNS. Profile local does not allow it, because no traffic may leave
-	// the machine.
+	// the machine. A node that has entered its network by a Link uses mDNS only if this is set explicitly.
 	MDNS bool `toml:"mdns" default:"true" local:"false" wan:"false" help:"discover nodes on the local network"`
 
 	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP.

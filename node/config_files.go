@@ -20,7 +20,7 @@ func (c *Config) CheckFiles() error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	if _, err := c.network(""); err != nil {
+	if _, err := c.network("", nil); err != nil {
 		return public(err)
 	}
 	if !c.inMemory() {

@@ -275,7 +275,7 @@ var explanations = [...]Explanation{
 	{CodeNoVoters, ExitUsage, 409, "locks, leader election and total order need a voter group: list the peer ids of 3 or 5 nodes in consensus.voters on every node"},
 	{CodeNotAClient, ExitRefused, 403, "the voters let this node read but not write: in an open network add it to their consensus.clients; with authorities, grant it the write rule for ~/.p2pnode/consensus"},
 	{CodeNotAcceptable, ExitUsage, 406, "the API cannot respond in any media type that the request accepts"},
-	{CodeNotAdmitted, ExitRefused, 403, "the network admits only members, and this node is not one: ask an authority to run 'p2pnode access grant' with this node's peer id; a reader must name a published topic instead"},
+	{CodeNotAdmitted, ExitRefused, 403, "the network admits only members, and this node is not one: ask an authority to run 'p2pnode access grant' with this node's peer id; a reader must name a published topic instead, and needs a new link after a change of authority"},
 	{CodeNotAllowed, ExitRefused, 403, "this node lacks permission: only the node that submitted a job can cancel it, and authorities can restrict who writes a key"},
 	{CodeNotAnswered, ExitCheck, 0, "some targets of a query gave no answer: the output gives the reason for each"},
 	{CodeNotConverged, ExitCheck, 0, "members have different state; this normally resolves within seconds of the last write"},

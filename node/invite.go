@@ -14,21 +14,14 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-	"github.com/p2pnode/p2pnode/node/internal/join"
 )
 
 // IsPrivate reports whether a node with this configuration has authorities, by its settings or because its data directory remembers them.
 func (c *Config) IsPrivate() bool {
 	return len(c.Network.Authorities) > 0 || c.Network.Private || c.Network.Invite != "" || admission.Remembers(c.DataDir)
-}
-
-// networkData names the files in the data directory that belong to one network. The store is last, so that a start that
-// is interrupted while it sets them aside is repeated.
-var networkData = []string{
-	join.PeersFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
-	storeFile + ".redo", storeFile + ".log", storeFile,
 }
 
 // NetworkFiles returns the file in which the node remembers its private network, and those that hold the network's data or give access
@@ -40,10 +33,11 @@ func (c *Config) NetworkFiles() (record string, data []string) {
 	return filepath.Join(c.DataDir, admission.File), append(data, c.IdentityPath())
 }
 
-func (c *Config) network(self peer.ID) (admission.Network, error) {
+// network resolves the network of the node self. st is its store, or nil.
+func (c *Config) network(self peer.ID, st *store.Store) (admission.Network, error) {
 	return admission.Resolve(admission.Settings{
 		Dir: c.DataDir, Name: c.Network.Name, Authorities: c.Network.Authorities, Private: c.Network.Private, Invite: c.Network.Invite,
-		Link: c.Network.Link,
+		Link: c.Network.link(), Store: st,
 	}, self)
 }
 
@@ -54,7 +48,7 @@ func (n *Node) resolveNetwork(key crypto.PrivKey) error {
 		return err
 	}
 	c, a := &n.cfg.Network, &n.admission
-	a.Network, err = n.cfg.network(self)
+	a.Network, err = n.cfg.network(self, n.store)
 	c.Name, c.Authorities, n.info.Network = a.Name, a.Authorities, a.Name
 	if a.NodeName != "" {
 		if configured := n.cfg.Node.Name; configured != "" && configured != a.NodeName {
@@ -66,33 +60,17 @@ func (n *Node) resolveNetwork(key crypto.PrivKey) error {
 		return err
 	}
 	if !n.newList {
-		if err := a.CheckSuccession(self, n.store); err != nil {
+		if err := a.CheckSuccession(self); err != nil {
 			return err
 		}
 	}
-	if err := n.setAsideForeignState(key); err != nil {
+	if err := n.setAsideForeignState(key, self); err != nil {
 		return err
+	}
+	if a.EnteredByLink() {
+		n.cfg.avoidMDNS()
 	}
 	return a.Save()
-}
-
-// setAsideForeignState gives the node an empty store if it joins by invite with the state of another network.
-func (n *Node) setAsideForeignState(key crypto.PrivKey) error {
-	if foreign, err := n.admission.HasForeignState(n.store); err != nil || !foreign {
-		return err
-	}
-	old := n.store
-	n.store = nil
-	if err := old.Close(); err != nil {
-		return err
-	}
-	dir, err := n.admission.SetAside(networkData)
-	if err != nil {
-		return NewError(CodeStoreUnreadable, err, "cannot set aside the state of another network: "+err.Error(),
-			"check that the data directory is writable and has free space, or choose an empty one with --home")
-	}
-	n.log.Warn("set aside the state of another network; this node joins without its keys", "dir", dir)
-	return n.openStore(key)
 }
 
 func (n *Node) admissionFeature() feature.Feature {

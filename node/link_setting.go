@@ -3,21 +3,60 @@
 package node
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
+// maxLinkFile limits the file of a link, in bytes.
+const maxLinkFile = 64 << 10
+
+// readLink parses the setting network.link, which is a link or @FILE.
+func readLink(setting string) (invite.Link, error) {
+	file, isFile := strings.CutPrefix(setting, "@")
+	if !isFile {
+		return invite.ParseLink(setting)
+	}
+	text, err := input.ReadFile(file, maxLinkFile)
+	if err == nil {
+		return invite.ParseLink(string(text))
+	}
+	if _, notAnInvite := invite.Parse(file); notAnInvite == nil { // the error about the file would quote the secret
+		return invite.ParseLink(file)
+	}
+	if _, notALink := invite.ParseLink(file); notALink == nil {
+		return invite.Link{}, errors.New("@ must be followed by a file name, not by the link: remove the @")
+	}
+	return invite.Link{}, fmt.Errorf("cannot be read: %w; write the output of 'p2pnode link' to that file", err)
+}
+
+// link returns the contents of Link, or nil if it is empty or not valid, which Validate reports.
+func (c *NetworkConfig) link() *invite.Link {
+	link, err := readLink(c.Link)
+	if err != nil {
+		return nil
+	}
+	return &link
+}
+
 // applyLink adds the contents of a valid Network.Link to the settings. Applying it again changes nothing.
 func (c *Config) applyLink() {
-	link, err := invite.ParseLink(c.Network.Link)
-	if err != nil {
-		return // there is none, or Validate reports it
+	link := c.Network.link()
+	if link == nil {
+		return
 	}
+	if strings.HasPrefix(c.Network.Link, "@") {
+		c.Network.Link = link.String() // the file may change
+	}
+	c.avoidMDNS()
 	n, initial := &c.Network, DefaultConfig(c.Profile).Network
 	if n.Name == initial.Name {
 		n.Name = link.Network
@@ -30,6 +69,22 @@ func (c *Config) applyLink() {
 	}
 	seeds, _ := bootstrap.Dialable(addrs.WithIDs(link.Peers))
 	n.Topics, n.Bootstrap = withMissing(n.Topics, link.Topic), withMissing(n.Bootstrap, seeds...)
+}
+
+// avoidMDNS turns mDNS off, unless it was asked for. It would join the network of a link with a local one of the same name.
+func (c *Config) avoidMDNS() {
+	if !slices.Contains(c.Explicit, "network.mdns") {
+		c.Network.MDNS = false
+	}
+}
+
+// checkReloadedLink fails if the addresses of a changed link could connect the running node to another network.
+func (n *Node) checkReloadedLink(c *NetworkConfig) error {
+	link := c.link()
+	if link == nil || c.Link == n.cfg.Network.Link {
+		return nil
+	}
+	return n.admission.CheckLink(*link, n.info.ID)
 }
 
 // withMissing returns a copy of list, followed by those of more that it lacks.
@@ -48,7 +103,7 @@ func (v *validator) link(c *NetworkConfig) {
 		return
 	}
 	const field, value = "network.link", "…" // it may be an invite, which is a secret
-	link, err := invite.ParseLink(c.Link)
+	link, err := readLink(c.Link)
 	if err != nil {
 		v.faults = append(v.faults, Fault{Field: field, Value: value, Want: err.Error(), Err: err})
 		return

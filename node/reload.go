@@ -19,10 +19,13 @@ import (
 // The node joins the topics that were added to the list and leaves those that were removed. If LeaveTopic would refuse that, nothing
 // changes and the error is that of LeaveTopic. A list with another first topic is ignored, because the default topic cannot change.
 //
-// If the settings are invalid, nothing changes and the error is an *Error. The other errors are those of SetTags.
+// If the settings are invalid, or Network.Link now leads to another network, nothing changes and the error is an *Error. The other errors are those of SetTags.
 func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = n.callerError(public(err)) }()
 	cfg.applyLink()
+	if err := n.checkReloadedLink(&cfg.Network); err != nil {
+		return err
+	}
 	next := n.cfg
 	next.Node.Tags, next.Network.Bootstrap, next.Work = maps.Clone(cfg.Node.Tags), slices.Clone(cfg.Network.Bootstrap), cfg.Work
 	next.Services = cfg.Services

@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -24,7 +25,7 @@ import (
 // it is leaving. Finer detail goes to the log.
 func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log *slog.Logger, began time.Time) {
 	if !a.quiet {
-		a.showBanner(n.Info(), &cfg)
+		a.showBanner(n.Info(), &cfg, roleByLink(ctx, n, &cfg))
 	}
 	select {
 	case <-ctx.Done():
@@ -51,6 +52,24 @@ func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log 
 	}
 }
 
+// roleByLink returns "reader" or "member" for a node that follows a link, and "" for any other.
+func roleByLink(ctx context.Context, n *node.Node, cfg *node.Config) string {
+	if cfg.Network.Link == "" {
+		return ""
+	}
+	list, _ := n.Replica().Access(ctx) // Run reports why the node has stopped
+	hasGrant := list.Role != "" && list.Role != gossipstate.RoleReader
+	if len(n.Info().Authorities) == 0 || hasGrant {
+		return "member"
+	}
+	return "reader"
+}
+
+var roleTexts = map[string]string{
+	"reader": "reader: it gets the published topic, and gives the network nothing",
+	"member": "member: it shares its keys, name and addresses with the other members",
+}
+
 // startedLine is what a node is, as --json writes it.
 type startedLine struct {
 	Type        string   `json:"type"` // started
@@ -66,9 +85,10 @@ type startedLine struct {
 	API         string   `json:"api"`
 	DNS         string   `json:"dns,omitempty"`
 	Consul      string   `json:"consul,omitempty"`
+	Role        string   `json:"role,omitempty"` // with a link: reader or member
 }
 
-func (a *app) showBanner(info node.Info, cfg *node.Config) {
+func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
 	addrs := make([]string, 0, len(info.Addrs))
 	for _, m := range info.Addrs {
 		addrs = append(addrs, m.String()+"/p2p/"+info.ID.String())
@@ -81,7 +101,7 @@ func (a *app) showBanner(info node.Info, cfg *node.Config) {
 		_ = a.writeJSON(startedLine{ // a reader that went away does not stop a node
 			Type: "started", ID: info.ID.String(), Name: info.Name, Network: info.Network, Profile: info.Profile,
 			Topics: info.Topics, Listen: listen, Addrs: addrs, Home: info.Home, NewIdentity: info.NewKey, API: cfg.API.Listen,
-			DNS: cfg.DNS.Listen, Consul: cfg.Consul.Listen,
+			DNS: cfg.DNS.Listen, Consul: cfg.Consul.Listen, Role: role,
 		})
 		return
 	}
@@ -89,6 +109,9 @@ func (a *app) showBanner(info node.Info, cfg *node.Config) {
 	a.printf("%s\n", readVersion())
 	line("node", "%s  %s", plain(info.Name), info.ID)
 	line("network", "%s (%s)", info.Network, openness(len(info.Authorities)))
+	if role != "" {
+		line("role", "%s", roleTexts[role])
+	}
 	line("listening", "%s", strings.Join(listen, "  "))
 	if share := shareable(info.Addrs); share != nil {
 		line("share this", "%s/p2p/%s", share, info.ID)

@@ -51,8 +51,9 @@ type Settings struct {
 	Name        string
 	Authorities []string
 	Private     bool
-	Invite      string // a token, @FILE or ""
-	Link        string // already applied to Name and Authorities; may be ""
+	Invite      string       // a token, @FILE or ""
+	Link        *invite.Link // already applied to Name and Authorities; may be nil
+	Store       *store.Store // nil if it is not open
 }
 
 // Network is the network that a node runs in.
@@ -60,7 +61,10 @@ type Network struct {
 	Record
 	Token *invite.Token // nil without an invite
 
+	link    *invite.Link // nil without a link
 	dir     string
+	store   *store.Store // may be nil
+	facts   storeFacts
 	stored  Record
 	renewed bool // a node that had joined was started with another invite
 }
@@ -74,15 +78,20 @@ func Remembers(dir string) bool {
 // Resolve chooses the network of the node self, and writes nothing. The authorities are the configured ones, or else the remembered
 // ones, or else those of the invite, or else with Private the node itself.
 func Resolve(s Settings, self peer.ID) (n Network, err error) {
-	n.dir = s.Dir
+	n.dir, n.link, n.store = s.Dir, s.Link, s.Store
+	if n.facts, err = readFacts(s.Store, self); err != nil {
+		return n, err
+	}
 	if n.stored, err = readRecord(s.Dir); err != nil && len(s.Authorities) == 0 {
 		return n, feature.NewError("bad-config", err, fmt.Sprintf("cannot read this node's authorities from %s: %v", filepath.Join(s.Dir, File), err),
 			"start it once with --authority and --network as on the other nodes")
 	}
-	if err := n.checkLink(s.Link); err != nil {
-		return n, err
-	}
 	n.Record = n.stored
+	if s.Link != nil && len(n.Authorities) > 0 {
+		if err := n.followLink(&s, self); err != nil {
+			return n, err
+		}
+	}
 	joined := len(n.Authorities) > 0 && !n.Joining
 	if n.Token, err = readToken(s.Invite); err != nil && (!joined || !errors.Is(err, fs.ErrNotExist)) { // a used token's file may be deleted
 		return n, err
@@ -92,8 +101,7 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 		n.Record = Record{Name: t.Network, Authorities: texts(t.Authorities), Invite: invite.ID(t.Key()), Joining: true, NodeName: t.Name}
 	case t != nil && n.Invite != invite.ID(t.Key()):
 		if t.Network != n.Name || !overlap(texts(t.Authorities), slices.Concat(n.Authorities, s.Authorities)) {
-			return n, feature.NewError("bad-config", nil, "the invite is for another network, or other authorities, than this node belongs to",
-				leaveHint+"; if the authority was replaced, name the new one with --authority")
+			return n, n.refuse("invite", "if the authority was replaced, name the new one with --authority")
 		}
 		n.Invite, n.NodeName, n.renewed = invite.ID(t.Key()), cmp.Or(t.Name, n.NodeName), true
 	case t == nil && s.Private && len(n.Authorities) == 0:
@@ -113,6 +121,35 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 		n.Authorities = s.Authorities
 	}
 	return n, nil
+}
+
+// followLink applies the link of a node that remembers a private network. A reader takes any link. A member keeps its network,
+// and a link cannot give it further authorities.
+func (n *Network) followLink(s *Settings, self peer.ID) error {
+	if !n.facts.isMember && !slices.Contains(n.Authorities, self.String()) {
+		if !n.isNamedBy(s.Link) {
+			n.Record = Record{}
+		}
+		return nil
+	}
+	if !n.isNamedBy(s.Link) {
+		return n.refuse("link", "if the authority was replaced, remove the link and name the new one with --authority")
+	}
+	if slices.Equal(s.Authorities, texts(s.Link.Authorities)) {
+		s.Authorities = nil
+	}
+	return nil
+}
+
+func (r *Record) isNamedBy(link *invite.Link) bool {
+	return link.Network == r.Name && overlap(texts(link.Authorities), r.Authorities)
+}
+
+// refuse returns the error of a member whose invite or link leads to another network.
+func (n *Network) refuse(setting, advice string) error {
+	return feature.NewError("bad-config", nil,
+		fmt.Sprintf("the %s is for another network, or other authorities, than this node belongs to; its state in %s is unchanged", setting, n.dir),
+		leaveHint+", or choose another directory with --home; "+advice)
 }
 
 func readRecord(dir string) (r Record, err error) {
@@ -157,13 +194,13 @@ func readToken(setting string) (*invite.Token, error) {
 
 // CheckSuccession fails if a member is about to take the place of its authorities without their list. It would drop all members and
 // their keys.
-func (n *Network) CheckSuccession(self peer.ID, st *store.Store) error {
+func (n *Network) CheckSuccession(self peer.ID) error {
 	old := n.stored
 	if len(old.Authorities) == 0 || old.Joining || overlap(old.Authorities, n.Authorities) || !slices.Contains(n.Authorities, self.String()) {
 		return nil
 	}
 	var copied, others bool
-	err := st.Load(wire.Members, func(c store.Copy) error {
+	err := n.store.Load(wire.Members, func(c store.Copy) error {
 		if slices.ContainsFunc(c.Entries, func(e wire.Entry) bool { return strings.HasPrefix(e.Key, gossipstate.AccessPrefix) }) {
 			copied, others = copied || slices.Contains(n.Authorities, replica.PeerOf(c.Owner).String()), true
 		}
@@ -176,20 +213,24 @@ func (n *Network) CheckSuccession(self peer.ID, st *store.Store) error {
 		fmt.Sprintf("start it with --authority %s, and run 'p2pnode access grant %s --authority' there; --new-access-list drops all members instead", old.Authorities[0], self))
 }
 
-// Save remembers a private network.
+// Save remembers a private network, and a link.
 func (n *Network) Save() error {
-	if len(n.Authorities) == 0 || reflect.DeepEqual(n.Record, n.stored) {
+	if err := n.saveLink(); err != nil {
+		return err
+	}
+	isPrivate := len(n.Authorities) > 0
+	if reflect.DeepEqual(n.Record, n.stored) || (!isPrivate && len(n.stored.Authorities) == 0) {
 		return nil
 	}
-	err := storage.StoreChanges(n.dir, File, n.Record, true)
+	err := storage.StoreChanges(n.dir, File, n.Record, isPrivate)
 	if err == nil {
 		n.stored = n.Record
 	}
 	return err
 }
 
-func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(s T) bool { return slices.Contains(b, s) })
 }
 
 func texts(ids []peer.ID) (all []string) {
@@ -197,17 +238,4 @@ func texts(ids []peer.ID) (all []string) {
 		all = append(all, id.String())
 	}
 	return all
-}
-
-// checkLink fails if a node that remembers a private network is given the link to another network.
-func (n *Network) checkLink(text string) error {
-	link, err := invite.ParseLink(text)
-	if err != nil || len(n.stored.Authorities) == 0 {
-		return nil // there is no link, since the configuration is valid
-	}
-	if link.Network == n.stored.Name && overlap(texts(link.Authorities), n.stored.Authorities) {
-		return nil
-	}
-	return feature.NewError("bad-config", nil, "the link is for another network, or other authorities, than this node belongs to",
-		leaveHint+", or choose another directory with --home")
 }

@@ -35,7 +35,7 @@ func ContactProblem(c replica.Contact) feature.Problem {
 	hint := "p2pnode health"
 	switch {
 	case c.Reader && c.State == replica.ContactNotAdmitted:
-		hint = "name a published topic with --topic or --link; to become a member instead, start with --invite"
+		hint = "start with a new --link, or name a published topic with --topic; to become a member instead, start with --invite"
 	case c.Reader && len(c.Missing) > 0:
 		hint = "this reader keeps dialling the members that it knows; if all of them have moved, start it with a new link"
 	case len(c.Missing) > 0:

@@ -20,10 +20,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
 
-// topicsFile is the name of the file in the data directory that holds the run-time changes to the configured topics.
-const topicsFile = "topics.json"
+// File is the name of the file in the data directory that holds the run-time changes to the configured topics.
+const File = "topics.json"
 
-// Changes is the difference between two lists of topics, and the content of topicsFile.
+// Changes is the difference between two lists of topics, and the content of File.
 type Changes struct {
 	Joined []string `json:"joined,omitempty"`
 	Left   []string `json:"left,omitempty"`
@@ -52,14 +52,14 @@ func exceptTopics(topics []string, removed ...string) []string {
 // storeTopics makes the next start with the configured topics use current. Without a difference there is no file.
 func (ts *Set) storeTopics(configured, current []string) error {
 	diff := topicDifference(configured, current)
-	return storage.StoreChanges(ts.Dir, topicsFile, diff, len(diff.Joined)+len(diff.Left) > 0)
+	return storage.StoreChanges(ts.Dir, File, diff, len(diff.Joined)+len(diff.Left) > 0)
 }
 
 // Load returns the configured topics with the stored changes. A damaged file is an error, because this node may be the only
 // holder of a topic that it lists. The default topic and the required ones count as joined even if the node once left them.
 func Load(dir string, configured, required []string, log *slog.Logger) ([]string, error) {
 	var stored Changes
-	found, err := storage.LoadChanges(dir, topicsFile, &stored)
+	found, err := storage.LoadChanges(dir, File, &stored)
 	if !found {
 		return configured, nil
 	}
@@ -69,7 +69,7 @@ func Load(dir string, configured, required []string, log *slog.Logger) ([]string
 		err = CheckNames(topics)
 	}
 	if err != nil {
-		return nil, feature.NewError("bad-config", err, fmt.Sprintf("cannot apply the topics in %s: %v", filepath.Join(dir, topicsFile), err),
+		return nil, feature.NewError("bad-config", err, fmt.Sprintf("cannot apply the topics in %s: %v", filepath.Join(dir, File), err),
 			"correct the file, or remove it and join the topics again; their state stays in the store")
 	}
 	if left := exceptTopics(configured, topics...); len(left) > 0 {
@@ -161,7 +161,7 @@ func (ts *Set) checkHandoffs(ctx context.Context, s *Services) error {
 	return nil
 }
 
-// Apply carries out c, and makes configured the list that topicsFile refers to.
+// Apply carries out c, and makes configured the list that File refers to.
 func (ts *Set) Apply(ctx context.Context, c Changes, configured []string, o replica.LeaveOptions) (err error) {
 	if err := ts.storeTopics(configured, c.applyTo(ts.Names())); err != nil {
 		return err

@@ -28,10 +28,12 @@ import (
 const (
 	TOMLTag   = "toml"
 	EnvPrefix = "P2PNODE_"
-	envInvite = "P2PNODE_INVITE" // short for P2PNODE_NETWORK_INVITE
 	inviteKey = "network.invite"
 	APIOff    = "off"
 )
+
+// tickets are the settings that choose a network by one text, with the short names of their environment variables.
+var tickets = map[string]string{inviteKey: "P2PNODE_INVITE", "network.link": "P2PNODE_LINK"}
 
 // The environment variables that are not settings.
 const (
@@ -115,6 +117,8 @@ func AddFlags(f *pflag.FlagSet) {
 		}
 		switch kind := s.Type.Kind(); {
 		case name == "":
+		case tickets[s.Key] != "":
+			f.Var(new(ticketFlag), name, help)
 		case kind == reflect.Slice:
 			f.StringArray(name, nil, help+"; repeatable, replaces "+s.Key)
 		case kind == reflect.Map:
@@ -256,8 +260,8 @@ func environment(environ []string, warn func(string)) (koanf.Provider, error) {
 	for _, s := range Settings() {
 		known[s.Env()] = s
 		names = append(names, s.Env())
-		if s.Key == inviteKey {
-			known[envInvite], names = s, append(names, envInvite)
+		if short := tickets[s.Key]; short != "" {
+			known[short], names = s, append(names, short)
 		}
 	}
 	others := append(slices.Clone(names), "P2PNODE_TESTNET_DIR", "P2PNODE_EVENT", "P2PNODE_KEY", "P2PNODE_VERSION", "P2PNODE_OWNER",

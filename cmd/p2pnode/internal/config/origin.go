@@ -31,8 +31,8 @@ func (l Layers) origin(s Setting, lines map[string]int) string {
 	if l.flags.Exists(s.Key) {
 		sources = append(sources, "flag --"+s.Tag.Get("flag"))
 	}
-	if s.Key == inviteKey && os.Getenv(envInvite) != "" {
-		sources = append(sources, "env "+envInvite)
+	if short := tickets[s.Key]; short != "" && os.Getenv(short) != "" {
+		sources = append(sources, "env "+short)
 	} else if l.env.Exists(s.Key) {
 		sources = append(sources, "env "+s.Env())
 	}
