@@ -175,6 +175,11 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	if n.gate != nil || list.Refused {
 		r.Add(c)
 	}
+	for _, limit := range list.ReaderLimits {
+		p := feature.Warn(CodeReadersRefused, "readers were refused in the last 10 minutes: "+limit.Detail, limit.Hint)
+		r.AddProblems(p)
+		r.Add(p.Check("readers"))
+	}
 	return err
 }
 

@@ -49,6 +49,9 @@ const (
 	CodeStoreUnreadable      = "store-unreadable"
 	CodeDuplicateName        = "duplicate-name"
 	CodeCannotPublish        = "cannot-publish"
+	CodeReadersRefused       = "readers-refused"
+	CodeLinkUnusable         = "link-unusable"
+	CodeLinkExpires          = "link-expires"
 	CodeReadOnlyNotEnforced  = "read-only-not-enforced"
 	CodeNameTaken            = "name-taken"
 	CodeDiskFull             = "disk-full"
@@ -255,6 +258,10 @@ var explanations = [...]Explanation{
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
 	{CodeLastHolder, ExitConflict, 409, "no other holder has confirmed that it has the topic's state: join the topic on another node first, or leave with --force"},
 	{CodeLeaseLost, ExitConflict, 0, "the lock could not be renewed in time or was broken, so the command was stopped; another node may now hold it"},
+	{CodeLinkExpires, 0, 0,
+		"a link's only addresses for browsers are WebTransport ones, which change every two weeks: " +
+			"also listen on /webrtc-direct or /wss"},
+	{CodeLinkUnusable, 0, 0, "readers cannot use any address in a link: do what the warning says, and print a new link"},
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on a configured address: the address does not belong to this machine, or permission was denied"},
 	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
 	{CodeMemberAlive, ExitConflict, 409, "a live member cannot be forgotten because it would rejoin immediately: stop it first, or revoke it"},
@@ -293,6 +300,8 @@ var explanations = [...]Explanation{
 	{CodeQuotaExceeded, ExitResource, 507, "this node has used up its quota on the topic: delete keys that are no longer needed, or upgrade the members that the error names"},
 	{CodeQuotaNearlyFull, 0, 0, "this node has used 80% of its quota on a topic, and writes fail at the limit: delete keys, write on other nodes or topics, or upgrade the members that the hint names"},
 	{CodeReadOnlyNotEnforced, ExitConflict, 409, "some members run a release before 0.4, which treats a read-only member as an ordinary one: upgrade or retire them"},
+	{CodeReadersRefused, 0, 0,
+		"a limit has refused readers of a published topic: raise network.max_readers, or serve the topic from more members"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay has reached a limit, in total or for one IP address: use another relay, or raise the limit (network.max_peers on a p2pnode)"},
 	{CodeRelayUnusable, ExitCheck, 0, "a relay is unreachable, refuses this node, or has no address that peers can dial: check network.static_relays, or give the relay its outside address with --announce-add"},

@@ -1,4 +1,4 @@
-// This file holds the wiring of NAT traversal, and the relay service for members.
+// This file holds the wiring of NAT traversal, and the relay service.
 
 package node
 
@@ -107,14 +107,15 @@ const (
 	identifyTimeout = 5 * time.Second
 )
 
-// serveRelay starts a circuit relay for members. Its connections are unlimited, because gossipsub does not use limited ones.
+// serveRelay starts a circuit relay. Its connections are unlimited, because gossipsub does not use limited ones. The
+// gate applies the limits of readers.
 func (n *Node) serveRelay() error {
 	resources := relay.DefaultResources()
 	resources.Limit = nil
 	resources.MaxReservations = n.cfg.Network.MaxPeers
 	resources.MaxReservationsPerIP, resources.MaxReservationsPerASN = relayReservationsPerIP, relayReservationsPerIP
 	resources.MaxCircuits = p2phost.RelayCircuits
-	service, err := relay.New(n.host, relay.WithResources(resources), relay.WithACL(membersOnly{n}))
+	service, err := relay.New(n.host, relay.WithResources(resources), relay.WithACL(relayAccess{n}))
 	if err != nil {
 		return fmt.Errorf("relay service: %w", err)
 	}
@@ -122,13 +123,14 @@ func (n *Node) serveRelay() error {
 	return nil
 }
 
-// membersOnly restricts the relay service, which has no limits, to members of this network.
-type membersOnly struct{ n *Node }
+// relayAccess lets only members be reached through the relay service, and only by peers that may read from them.
+type relayAccess struct{ n *Node }
 
-func (m membersOnly) AllowReserve(p peer.ID, _ multiaddr.Multiaddr) bool { return m.n.isMember(p) }
+func (m relayAccess) AllowReserve(p peer.ID, _ multiaddr.Multiaddr) bool { return m.n.isMember(p) }
 
-func (m membersOnly) AllowConnect(from peer.ID, _ multiaddr.Multiaddr, to peer.ID) bool {
-	return m.n.isMember(from) && m.n.isMember(to)
+func (m relayAccess) AllowConnect(from peer.ID, _ multiaddr.Multiaddr, to peer.ID) bool {
+	mayRead := m.n.gate.Admits(from) || m.n.gate.IsReader(from)
+	return mayRead && m.n.isMember(to)
 }
 
 // isMember reports whether the connected peer p belongs to this network. It waits for identify to complete.

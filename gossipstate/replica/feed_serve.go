@@ -193,10 +193,13 @@ func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHel
 		return session.Greeting{Status: session.StatusMember}, nil
 	case len(published) == 0:
 		return session.Greeting{Status: session.StatusRefused, Topics: r.gate.List().Published()}, nil
-	case r.gate.server() != nil && slices.ContainsFunc(published, r.hasTopic) && r.addReader(c, true):
-		g.Status = session.StatusReader
-	default:
+	case r.gate.server() == nil, !slices.ContainsFunc(published, r.hasTopic):
 		g.Status = session.StatusFull
+	default:
+		g.Status = session.StatusReader
+		if refusal := r.addReader(c, true); refusal != nil {
+			g.Status, g.Limit = session.StatusFull, refusal.Name
+		}
 	}
 	err = r.doForReader(ctx, func(t *loop) {
 		for _, member := range t.referrals(published[t.rng.IntN(len(published))]) {

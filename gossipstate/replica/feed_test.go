@@ -388,6 +388,10 @@ func TestFeedOfAFullMemberNamesAnotherAndStillAdmitsMembers(t *testing.T) {
 			require.True(t, f.authority.gate.IsReader(f.reader(full, options...).host.ID()))
 		}
 		require.Equal(t, 1, full.gate.Readers())
+		list, err := full.Access(t.Context())
+		require.NoError(t, err)
+		require.Len(t, list.ReaderLimits, 1)
+		require.Contains(t, list.ReaderLimits[0].Detail, "network.max_readers")
 
 		// This member can prove its grant only by the list that it brings.
 		f.partition(func(index int) int { return map[int]int{full.index: 1}[index] })

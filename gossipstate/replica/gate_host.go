@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 )
 
 // Guard wraps h so that the protocols that use the result serve only members: streams from and to a peer wait until it
@@ -18,7 +19,8 @@ import (
 //
 // A pubsub on the result is gated by topic instead, whatever its protocol IDs are: non-members neither see nor reach the
 // network's topics, and all other topics work as they do without a gate. For several networks, wrap the host in the guard
-// of each. A nil Gate returns h itself.
+// of each. If the replica has Config.OwnsHost, a circuit relay on the result also connects readers to members, within
+// the limits of readers. A nil Gate returns h itself.
 func (g *Gate) Guard(h host.Host) host.Host {
 	if g == nil {
 		return h
@@ -150,13 +152,8 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 		g.pubsubIDs.Store(id, true)
 		g.hasPubsub.Store(true)
 	}
-	return func(s network.Stream) {
+	guarded := func(s network.Stream) {
 		p := s.Conn().RemotePeer()
-		if r := g.server(); r != nil && !r.readers.AllowStream(s.Conn()) {
-			r.counters.one(CountReaders, "stream_refused")
-			_ = s.Reset()
-			return
-		}
 		err := h.awaitAdmission(context.Background(), p, id)
 		if g.gatesByTopic(p, id) {
 			g.topics.Inbound(handler)(s)
@@ -169,6 +166,20 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 			handler(s)
 		} else {
 			g.refuse(s)
+		}
+	}
+	isNodeRelay := func() bool { return id == proto.ProtoIDv2Hop && g.ownsHost.Load() }
+	return func(s network.Stream) {
+		switch r := g.server(); {
+		case r == nil:
+			guarded(s)
+		case !r.readers.AllowStream(s.Conn()):
+			r.counters.one(CountReaders, "stream_refused")
+			_ = s.Reset()
+		case isNodeRelay() && !g.Admits(s.Conn().RemotePeer()):
+			r.relayForReader(s, handler, guarded)
+		default:
+			guarded(s)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // This file holds the exceptions that a Gate makes for readers.
 //
 // Invariant: Admits is false for a reader, so every guarded protocol refuses it. Beyond what any non-member reaches,
-// it has only the feed stream, and the rumors that topicPolicy lets through.
+// it has only the feed stream, the rumors that topicPolicy lets through, and relayed connections to members.
 
 package replica
 
@@ -84,22 +84,30 @@ func (g *Gate) awaitReader(ctx context.Context, c network.Conn) {
 	g.admitsInTime(ctx, c.RemotePeer(), func() bool { return c.IsClosed() || g.hasSlot(c) || g.exchange(c).referred })
 }
 
-// addReader makes the peer on c a reader, if there is room.
-func (r *Replica) addReader(c network.Conn, syncs bool) bool {
+// addReader makes the peer on c a reader, or returns the limit that refuses it.
+func (r *Replica) addReader(c network.Conn, syncs bool) *readers.Limit {
 	if r.cfg.OwnsHost && !r.gate.fansOut.Load() {
 		r.closeOtherConns(c)
 	}
-	ok, isNew := r.readers.Add(c, syncs)
-	if !ok {
-		r.counters.one(CountReaders, "full")
+	isNew, refusal := r.readers.Add(c, syncs)
+	if refusal != nil {
+		r.noteRefusedReader(c, refusal)
 	}
 	if !isNew {
-		return ok
+		return refusal
 	}
 	r.counters.one(CountReaders, "accepted")
 	r.gate.topics.RefreshPeer(c.RemotePeer())
 	r.gate.updateExchange(c, func(v *exchangeState) { v.referred = false })
-	return true
+	return nil
+}
+
+// noteRefusedReader counts and logs that a limit has refused the reader on c.
+func (r *Replica) noteRefusedReader(c network.Conn, limit *readers.Limit) {
+	r.counters.one(CountReaders, "full")
+	if r.readers.NoteReached(limit) && r.refusals.Allow() {
+		r.log.Warn("refused a reader", "addr", c.RemoteMultiaddr(), "reason", limit.Detail, "hint", limit.Hint)
+	}
 }
 
 // closeOtherConns closes the earlier connections of the reader on c. Without PubsubHost, pubsub writes to only one of them,
@@ -114,7 +122,7 @@ func (r *Replica) closeOtherConns(c network.Conn) {
 // addFurtherConn gives c a slot if its peer is a reader on another connection, so that c is not closed as that of a
 // non-member. A peer may have dialled two addresses at once, or may have punched a hole.
 func (r *Replica) addFurtherConn(c network.Conn) {
-	if r.gate.serves(c.RemotePeer()) && !r.gate.hasSlot(c) && !c.IsClosed() && !r.addReader(c, true) {
+	if r.gate.serves(c.RemotePeer()) && !r.gate.hasSlot(c) && !c.IsClosed() && r.addReader(c, true) != nil {
 		r.gate.updateExchange(c, func(v *exchangeState) { v.referred = true })
 	}
 }

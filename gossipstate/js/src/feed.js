@@ -9,17 +9,26 @@ import { text, validName } from './wire.js'
  * @property {string} status 'reader' if the node serves the client; otherwise 'member', 'full' or 'refused'.
  * @property {import('@multiformats/multiaddr').Multiaddr[]} peers Addresses of other members.
  * @property {string[]} topics With 'refused': the published ones.
+ * @property {string} limit With 'full': the limit that is reached, or ''.
  */
 
 /** The topic in the signatures of the authorities' public lists. */
 export const PUBLIC_LISTS = '.access'
 const MAX_PEERS = 64, MAX_TOPICS = 64
 
+/** The explanation of each limit that a greeting can name. */
+const LIMITS = new Map([
+  ['readers', 'it has reached its limit network.max_readers; ask its operator to raise it, or to add members'],
+  ['subnet', 'it has reached its limit of readers from this subnet or relay; ask its operator to add members'],
+])
+
 /** A node has answered a feed stream with a status other than 'reader'. */
 export class NotServedError extends Error {
   /** @param {Greeting} greeting */
-  constructor({ status, topics }) {
-    super('it has no room for another reader of the topic')
+  constructor({ status, topics, limit }) {
+    super(LIMITS.has(limit)
+      ? `it has no room for another reader of the topic: ${LIMITS.get(limit)}`
+      : 'it has no room for another reader of the topic, or does not hold it')
     this.status = status
     this.topics = topics
   }
@@ -30,7 +39,7 @@ export class NotServedError extends Error {
  * @returns {Greeting}
  */
 export function decodeGreeting(bytes) {
-  const { status, peers = [], topics = [] } = JSON.parse(text(bytes)) ?? {}
+  const { status, peers = [], topics = [], limit = '' } = JSON.parse(text(bytes)) ?? {}
   wellFormed(typeof status === 'string' && Array.isArray(peers) && Array.isArray(topics), 'expected a greeting')
   const parse = (/** @type {unknown} */ address) => {
     try {
@@ -39,5 +48,7 @@ export function decodeGreeting(bytes) {
       return [] // an unknown transport
     }
   }
-  return { status, peers: peers.slice(0, MAX_PEERS).flatMap(parse), topics: topics.slice(0, MAX_TOPICS).filter(validName) }
+  return {
+    status, limit, peers: peers.slice(0, MAX_PEERS).flatMap(parse), topics: topics.slice(0, MAX_TOPICS).filter(validName),
+  }
 }

@@ -386,7 +386,9 @@ export class Replicator {
       try {
         const complete = await sync(connection, network, topics, results, { ...options, onGreeting })
         if (![...view.access.authorities].some((owner) => results[0].owners.has(owner))) {
-          throw new Error('it has no access list of these authorities: check that option')
+          throw new Error(this.#settings.byLink
+            ? "it has no access list of the link's authorities, which may have been replaced: ask for a new link"
+            : 'it has no access list of these authorities: check that option')
         }
         this.#hasRead = true
         return complete

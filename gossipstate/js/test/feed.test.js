@@ -89,6 +89,8 @@ test('Publish a feed', async (t) => {
     }
     const authorities = [libp2p.peerId.toString()]
     await eventually(() => assert.rejects(follow(libp2p, { ...single, authorities }), /no access list of these/))
+    const link = await sh('p2pnode --home b link prices')
+    await eventually(() => assert.rejects(follow(libp2p, { link, authorities, timeout: 0 }), /ask for a new link/))
   })
 
   await t.test('a reader of a full node moves on, obeys write rules, and can become a member', async () => {
@@ -98,7 +100,7 @@ test('Publish a feed', async (t) => {
       p2pnode --home c state set own/key 1`)
     const peers = [await sh('p2pnode --home c id --addrs | grep /tcp/')], libp2p = await startLibp2p(defer), errors = []
     const moved = await follow(libp2p, { ...options, peers, interval: 300, onError: (e) => errors.push(e.message) })
-    assert.match(errors.join(), /no room for another reader/)
+    assert.match(errors.join(), /no room for another reader.*network.max_readers/)
     await eventually(() => assert.ok(moved.get('own/key')))
     await sh('p2pnode --home a access grant a --write own/ --drop-keys')
     await eventually(() => assert.equal(moved.get('own/key'), undefined))

@@ -10,6 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	rcmgr "github.com/libp2p/go-libp2p/p2p/host/resource-manager"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/libp2p/go-libp2p/p2p/protocol/identify"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
@@ -36,6 +38,7 @@ func (r Readers) newManager(c *Refusals) (network.ResourceManager, error) {
 	allowed := []protocol.ID{
 		own + "/feed/1.0.0", identify.ID, identify.IDPush, ping.ID,
 		holepunch.Protocol,                         // rumors need a connection that no relay limits
+		proto.ProtoIDv2Hop,                         // the gate lets it reach only members
 		own + "/join/1.0.0", own + "/access/1.0.0", // for a peer that is becoming a member
 		own + "/sync/1.0.0", // the gate refuses it, with the error code by which a client learns that it has no grant
 	}
@@ -82,6 +85,13 @@ func (l growingLimiter) GetSystemLimits() rcmgr.Limit {
 
 func (l growingLimiter) GetProtocolLimits(id protocol.ID) rcmgr.Limit {
 	return growingLimit{l.Limiter.GetProtocolLimits(id), l.readers}
+}
+
+func (l growingLimiter) GetServiceLimits(name string) rcmgr.Limit {
+	if name != relay.ServiceName {
+		return l.Limiter.GetServiceLimits(name)
+	}
+	return growingLimit{l.Limiter.GetServiceLimits(name), l.readers}
 }
 
 type growingLimit struct {

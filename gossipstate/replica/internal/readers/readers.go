@@ -23,6 +23,7 @@ const Tag = "p2pnode/reader"
 // All are guesses.
 const (
 	maxPerSubnet = 32  // readers in one public /24 or /48: fewer than the connections that a node allows one address
+	maxCircuits  = 32  // of readers through a relay to one member: half of the 64 that libp2p accepts from one relay
 	maxStreams   = 16  // of one reader
 	streamRate   = 20  // new streams per second of one reader
 	minCost      = 512 // bytes that any frame or rumor counts as, which bounds their number and so their CPU time
@@ -40,6 +41,9 @@ type Pool struct {
 	mu    sync.Mutex
 	slots map[peer.ID][]*Slot // never empty
 	taken int
+
+	circuits  map[*circuit]struct{}
+	reachedAt map[*Limit]time.Time // when each limit last refused a reader
 }
 
 // Slot is the place of one connection of a reader, which may have several: each may lead to a process of its own. It is
@@ -59,6 +63,7 @@ func New(limit, bytesPerSecond int, connections connmgr.ConnManager) *Pool {
 	p := &Pool{
 		max: limit, connections: connections, rumors: half(), syncs: half(),
 		work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
+		circuits: map[*circuit]struct{}{}, reachedAt: map[*Limit]time.Time{},
 	}
 	p.work <- time.Time{}
 	return p
@@ -77,11 +82,11 @@ func subnetOf(c network.Conn) netip.Prefix {
 	return netip.PrefixFrom(ip, 48).Masked()
 }
 
-// Add gives c a slot if it has none and there is room. It reports whether c has one now, and whether that is new.
-func (p *Pool) Add(c network.Conn, syncs bool) (ok, isNew bool) {
+// Add gives c a slot if it has none and there is room. It reports whether the slot is new, or which limit refuses c.
+func (p *Pool) Add(c network.Conn, syncs bool) (isNew bool, refusal *Limit) {
 	slot := &Slot{Conn: c, Syncs: syncs, subnet: subnetOf(c), streams: rate.NewLimiter(streamRate, 2*streamRate)}
 	if len(c.GetStreams()) > maxStreams {
-		return false, false
+		return false, LimitStreams
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,18 +95,22 @@ func (p *Pool) Add(c network.Conn, syncs bool) (ok, isNew bool) {
 		if former.Conn == c {
 			slot.Syncs, slot.streams = syncs || former.Syncs, former.streams
 			p.slots[id][i] = slot
-			return true, false
+			return false, nil
 		}
 	}
-	if !p.hasRoom(slot) {
-		return false, false
+	if refusal := p.limitOn(slot); refusal != nil {
+		return false, refusal
 	}
 	p.slots[id], p.taken = append(p.slots[id], slot), p.taken+1
 	p.connections.Protect(id, Tag)
-	return true, true
+	return true, nil
 }
 
-func (p *Pool) hasRoom(slot *Slot) bool {
+// limitOn returns the limit that leaves no room for slot, or nil.
+func (p *Pool) limitOn(slot *Slot) *Limit {
+	if p.taken >= p.max {
+		return LimitReaders
+	}
 	near := 0
 	for _, slots := range p.slots {
 		for _, other := range slots {
@@ -110,7 +119,10 @@ func (p *Pool) hasRoom(slot *Slot) bool {
 			}
 		}
 	}
-	return p.taken < p.max && near < maxPerSubnet
+	if near >= maxPerSubnet {
+		return LimitSubnet
+	}
+	return nil
 }
 
 // Remove frees the slots that match, and returns their connections.

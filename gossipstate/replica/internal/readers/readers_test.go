@@ -34,15 +34,75 @@ func TestSlotsAreBoundedInAllAndForEachPublicSubnet(t *testing.T) {
 		return p.Len()
 	}
 	require.Equal(t, maxPerSubnet, fill("11.0.0."))
+	_, refusal := p.Add(&conn{ip: "11.0.0.250"}, true)
+	require.Same(t, LimitSubnet, refusal)
 	require.Equal(t, 100, fill("10.0.0."))
+	_, refusal = p.Add(&conn{ip: "10.0.0.250"}, true)
+	require.Same(t, LimitReaders, refusal)
+}
+
+func TestLimitIsReportedForAWhileUnlessNoReadersAreWanted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := New(1, 1<<20, connmgr.NullConnMgr{})
+		require.False(t, p.NoteReached(LimitStreams))
+		require.True(t, p.NoteReached(LimitSubnet))
+		require.Equal(t, []*Limit{LimitSubnet}, p.Reached())
+		time.Sleep(reachedFor)
+		require.Empty(t, p.Reached())
+		require.False(t, New(0, 1<<20, connmgr.NullConnMgr{}).NoteReached(LimitReaders))
+	})
+}
+
+// sink is a stream that accepts all writes.
+type sink struct {
+	network.Stream
+	conn *conn
+}
+
+func (s sink) Conn() network.Conn          { return s.conn }
+func (s sink) Write(b []byte) (int, error) { return len(b), nil }
+func (s sink) Close() error                { return nil }
+
+func TestCircuitsAreBoundedForEachMemberAndPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 8 << 20
+		p, reader := New(1, rate, connmgr.NullConnMgr{}), &conn{ip: "10.0.0.1"}
+		p.Add(reader, true)
+		connect := func(member peer.ID) (network.Stream, *Limit) {
+			return p.AddCircuit(&Hop{Stream: sink{conn: reader}, Target: member})
+		}
+		var last network.Stream
+		for range maxCircuits {
+			last, _ = connect("a")
+			require.NotNil(t, last)
+		}
+		_, refusal := connect("a")
+		require.Same(t, LimitCircuits, refusal)
+		_, refusal = connect("b")
+		require.Nil(t, refusal)
+		require.NoError(t, last.Close())
+		last, refusal = connect("a")
+		require.Nil(t, refusal)
+
+		send := func() time.Duration {
+			start := time.Now()
+			for range rate / 2048 {
+				last.Write(make([]byte, 2048))
+			}
+			return time.Since(start).Round(time.Millisecond)
+		}
+		require.Equal(t, time.Second, send(), "half of it is the burst")
+		p.Remove(func(*Slot) bool { return true }) // as after a grant
+		require.Zero(t, send())
+	})
 }
 
 func TestEachConnectionOfAReaderHasItsOwnSlot(t *testing.T) {
 	p := New(2, 1<<20, connmgr.NullConnMgr{})
 	tabs := []*conn{{ip: "10.0.0.1"}, {ip: "10.0.0.1"}, {ip: "10.0.0.1"}}
 	for i, tab := range tabs {
-		ok, _ := p.Add(tab, true)
-		require.Equal(t, i < 2, ok)
+		_, refusal := p.Add(tab, true)
+		require.Equal(t, i < 2, refusal == nil)
 	}
 	require.Len(t, p.Remove(func(s *Slot) bool { return s.Conn == tabs[1] }), 1)
 	require.NotNil(t, p.Slot(tabs[0]))
