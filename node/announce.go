@@ -36,7 +36,8 @@ func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiadd
 		}
 	}
 	found = slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), n.hides)
-	return truncateToRecord(n.withConfiguredAddress(found, detected))
+	found = n.withConfiguredAddress(found, detected)
+	return truncateToRecord(append(found, forwardedForBrowsers(found, detected)...))
 }
 
 // hides reports whether network.no_announce applies to addr. It does not to an address at a static relay.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
@@ -65,6 +66,33 @@ func (n *Node) browserTransports(listen []multiaddr.Multiaddr) (libp2p.Option, e
 		return nil, err
 	}
 	return p2phost.BrowserTransports(listen, certificate), nil
+}
+
+// forwardedForBrowsers returns the addresses for browsers of a node behind a 1:1 NAT, as in a cloud. An advertised
+// public address with one of the node's own ports suggests that its other ports are forwarded too. A transport that
+// is already advertised at a public address, such as that of a reverse proxy, gets no further one.
+func forwardedForBrowsers(advertised, detected []multiaddr.Multiaddr) (all []multiaddr.Multiaddr) {
+	public := multiaddr.FilterAddrs(advertised, manet.IsPublicAddr)
+	listeners := multiaddr.FilterAddrs(detected, func(addr multiaddr.Multiaddr) bool {
+		return len(addr) > 1 && !manet.IsIPLoopback(addr) && !addrs.IsCircuit(addr)
+	})
+	lacksPublic := func(listener multiaddr.Multiaddr) bool {
+		return !slices.ContainsFunc(public, func(addr multiaddr.Multiaddr) bool {
+			return bootstrap.BrowserTransport(addr) == bootstrap.BrowserTransport(listener)
+		})
+	}
+	for _, outside := range multiaddr.FilterAddrs(public, addrs.Direct) {
+		if !slices.ContainsFunc(listeners, func(own multiaddr.Multiaddr) bool { return own[1:].Equal(outside[1:]) }) {
+			continue
+		}
+		_, isIP := addrs.IP(outside)
+		for _, listener := range multiaddr.FilterAddrs(listeners, addrs.ForBrowsers, lacksPublic) {
+			if !isIP || listener[0].Code() == outside[0].Code() {
+				all = append(all, outside[:1].Encapsulate(listener[1:]))
+			}
+		}
+	}
+	return multiaddr.Unique(all)
 }
 
 // loadCertificate reads the certificate for /wss.
