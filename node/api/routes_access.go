@@ -77,7 +77,8 @@ type AccessOutcome struct {
 	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
 	WasReadOnly bool `json:"was_read_only,omitempty" doc:"the grant has ended the peer's role read-only"`
 
-	Link string `json:"link,omitempty" doc:"after publish: the link to the topic, unless no live member holds it"`
+	Link    string   `json:"link,omitempty" doc:"after publish: the link to the topic, unless no live member holds it"`
+	Warning *Problem `json:"warning,omitempty" doc:"after publish: why there is no link, or why it will not work"`
 
 	DryRun       bool        `json:"dry_run,omitempty"`
 	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`

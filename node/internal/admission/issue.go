@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -97,11 +96,20 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 		return t, err
 	}
 	if len(given) == 0 {
-		t.Peers, err = s.contacts(ctx, addrs, func(replica.Member) bool { return true })
-		s.addCircuits(&t.Peers[0])
+		t.Peers, err = s.inviteContacts(ctx, addrs)
 	}
 	t.Relays = s.relays()
 	return t, err
+}
+
+// inviteContacts returns this node, and the best of the other members.
+func (s *Service) inviteContacts(ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr) ([]peer.AddrInfo, error) {
+	members, err := s.Replica.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	others, err := s.contacts(ctx, slices.DeleteFunc(members, func(m replica.Member) bool { return m.Self }), addrs)
+	return append([]peer.AddrInfo{s.contactOf(s.Host.ID(), addrs)}, others[:min(len(others), tokenPeers-1)]...), err
 }
 
 // relays returns the static relays with their best addresses.
@@ -123,38 +131,6 @@ func (s *Service) addCircuits(self *peer.AddrInfo) {
 			self.Addrs = append(self.Addrs, addrs.Circuits(relay)...)
 		}
 	}
-}
-
-// contacts returns this node and a few permanent members that suit, preferring those with a public address and those known to
-// forward requests.
-func (s *Service) contacts(
-	ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr, suits func(replica.Member) bool,
-) ([]peer.AddrInfo, error) {
-	members, err := s.Replica.Members(ctx)
-	if s.Gate != nil {
-		ephemeral := ephemeralMembers(s.Gate.List())
-		members = slices.DeleteFunc(members, func(m replica.Member) bool {
-			_, temporary := ephemeral[m.ID]
-			return temporary
-		})
-	}
-	scores := map[peer.ID]int{}
-	for _, m := range members {
-		if m.Self || m.Status != "alive" || len(addrs[m.ID]) == 0 || !suits(m) {
-			continue
-		}
-		forwards, _ := s.Host.Peerstore().SupportsProtocols(m.ID, invite.Protocol(s.Name)) // none if it was never connected
-		scores[m.ID] = len(forwards)
-		if slices.ContainsFunc(addrs[m.ID], isPublic) {
-			scores[m.ID] += 2
-		}
-	}
-	others := slices.SortedFunc(maps.Keys(scores), func(a, b peer.ID) int { return scores[b] - scores[a] })
-	all := []peer.AddrInfo{{ID: s.Host.ID(), Addrs: tokenAddrs(addrs[s.Host.ID()], issuerAddrs)}}
-	for _, id := range others[:min(len(others), tokenPeers-1)] {
-		all = append(all, peer.AddrInfo{ID: id, Addrs: tokenAddrs(addrs[id], memberAddrs)})
-	}
-	return all, err
 }
 
 func isPublic(addr multiaddr.Multiaddr) bool {

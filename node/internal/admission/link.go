@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -25,22 +26,43 @@ func (s *Service) Link(ctx context.Context, topic string, addrs map[peer.ID][]mu
 	if err := s.checkLinkable(topic); err != nil {
 		return invite.Link{}, err
 	}
-	link := invite.Link{Network: s.Name, Topic: topic, Authorities: view.Authorities}
-	holds := func(m replica.Member) bool { return slices.Contains(m.Topics, topic) }
-	if link.Peers, err = s.contacts(ctx, addrs, holds); err != nil {
+	members, err := s.Replica.Members(ctx)
+	if err != nil {
 		return invite.Link{}, err
 	}
-	if slices.Contains(s.Replica.Topics(), topic) {
-		s.addCircuits(&link.Peers[0])
-	} else {
-		link.Peers = link.Peers[1:]
+	link := invite.Link{Network: s.Name, Topic: topic, Authorities: view.Authorities}
+	holders := slices.DeleteFunc(members, func(m replica.Member) bool { return !s.holds(m, topic) })
+	if link.Peers, err = s.contacts(ctx, holders, addrs); err != nil {
+		return invite.Link{}, err
 	}
-	link.Peers = slices.DeleteFunc(link.Peers, func(p peer.AddrInfo) bool { return len(p.Addrs) == 0 })
+	for i := range link.Peers {
+		link.Peers[i].Addrs = append(link.Peers[i].Addrs, browserCircuits(link.Peers[i].Addrs, addrs)...)
+	}
 	if len(link.Peers) == 0 {
 		return invite.Link{}, feature.NewError("not-found", nil, fmt.Sprintf("no live member with an address holds topic %.80q", topic),
-			"'p2pnode topics' lists the topics; a member that advertises no address needs network.address")
+			"'p2pnode topics' lists the topics; a member that advertises no address needs --announce-add or a relay")
 	}
 	return link, nil
+}
+
+// holds reports whether a member holds topic.
+func (s *Service) holds(m replica.Member, topic string) bool {
+	if m.Self {
+		return slices.Contains(s.Replica.Topics(), topic)
+	}
+	return slices.Contains(m.Topics, topic)
+}
+
+// browserCircuits returns the addresses at which browsers reach a member through its relays. The member itself
+// advertises only those that nodes dial.
+func browserCircuits(member []multiaddr.Multiaddr, advertised map[peer.ID][]multiaddr.Multiaddr) (all []multiaddr.Multiaddr) {
+	for _, addr := range member {
+		relay := addrs.RelayOf(addr)
+		for _, at := range tokenAddrs(multiaddr.FilterAddrs(advertised[relay], addrs.ForBrowsers), memberAddrs) {
+			all = append(all, at.Encapsulate(multiaddr.StringCast("/p2p/"+relay.String()+"/p2p-circuit")))
+		}
+	}
+	return multiaddr.Unique(all)
 }
 
 // checkLinkable returns why this node cannot give subscribers a link to topic.
