@@ -38,7 +38,7 @@ func (a *app) changePublished(result string) func(*cobra.Command, []string) erro
 			if err != nil {
 				return err
 			}
-			a.warnOfWrongTopic(ctx, node, c.Name(), args[0], done.Changed)
+			a.warnAfterPublishing(ctx, node, c.Name(), args[0], done)
 			switch {
 			case a.json:
 				return a.writeJSON(done)

@@ -1,6 +1,7 @@
 package main
 
-// This file warns when 'access publish' or 'access unpublish' has probably named the wrong topic.
+// This file warns when 'access publish' or 'access unpublish' has probably named the wrong topic, or its link
+// will not work.
 
 import (
 	"context"
@@ -11,11 +12,12 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// warnOfWrongTopic follows a successful change. It ignores errors, because the change itself is done.
-func (a *app) warnOfWrongTopic(ctx context.Context, node *api.Client, verb, topic string, changed bool) {
-	if verb == "publish" {
-		a.warnIfNotHeld(ctx, node, topic)
-	} else if !changed {
+// warnAfterPublishing follows a successful change. It ignores errors, because the change itself is done.
+func (a *app) warnAfterPublishing(ctx context.Context, node *api.Client, verb, topic string, done api.AccessOutcome) {
+	switch {
+	case verb == "publish" && !a.warnIfNotHeld(ctx, node, topic):
+		a.warnOf(done.Warning)
+	case verb == "unpublish" && !done.Changed:
 		a.warnOfStillPublished(ctx, node, topic)
 	}
 }
@@ -40,10 +42,10 @@ func (a *app) warnOfStillPublished(ctx context.Context, node *api.Client, topic 
 	a.warn(detail+"; any peer can still read "+strings.Join(published, ", "), "p2pnode access ls")
 }
 
-func (a *app) warnIfNotHeld(ctx context.Context, node *api.Client, topic string) {
+func (a *app) warnIfNotHeld(ctx context.Context, node *api.Client, topic string) (warned bool) {
 	all, err := node.Topics(ctx)
 	if err != nil {
-		return
+		return false
 	}
 	var held []string
 	for _, t := range all.Topics {
@@ -51,8 +53,10 @@ func (a *app) warnIfNotHeld(ctx context.Context, node *api.Client, topic string)
 			held = append(held, plain(t.Topic))
 		}
 	}
-	if !slices.Contains(held, topic) {
-		a.warn(fmt.Sprintf("no running member holds topic %s, so readers get nothing; members hold %s", topic, strings.Join(held, ", ")),
-			fmt.Sprintf("run 'p2pnode topics join %s' on a member, or undo this with 'p2pnode access unpublish %[1]s'", topic))
+	if slices.Contains(held, topic) {
+		return false
 	}
+	a.warn(fmt.Sprintf("no running member holds topic %s, so readers get nothing; members hold %s", topic, strings.Join(held, ", ")),
+		fmt.Sprintf("run 'p2pnode topics join %s' on a member, or undo this with 'p2pnode access unpublish %[1]s'", topic))
+	return true
 }

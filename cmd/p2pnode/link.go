@@ -7,27 +7,39 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
 func (a *app) linkCommand() *cobra.Command {
-	return &cobra.Command{
+	var shown string
+	c := &cobra.Command{
 		Use:   "link [TOPIC]",
 		Short: "Print the link with which any peer can subscribe to a topic",
 		Long: `Print the link to a published topic, or to any topic of an open network. It holds the network's name, the topic, the
 authorities and the addresses of up to three members, and no secret. It works for as long as one of those members keeps its
 address, so give them fixed ports.
 
-Pass it to 'p2pnode run --link', to subscriber.Open in Go, or to follow in JavaScript.`,
+Pass it to 'p2pnode run --link', to subscriber.Open in Go, or to follow in JavaScript.
+
+With --show, print what a link holds, and what following it would make this node. That needs no running node.`,
 		Example: `  p2pnode link prices >prices.link
+  p2pnode link --show @prices.link
   p2pnode run --link "$(cat prices.link)"`,
 		Args: argsBetween(0, "TOPIC"),
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("show") {
+				return a.inspectLink(shown, args)
+			}
+			if strings.Contains(firstOf(args...), "p2plink1_") {
+				return node.NewError(node.CodeBadUsage, nil, "TOPIC is a link", "to inspect a link, pass it to --show")
+			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 				link, err := node.Link(ctx, firstOf(args...))
 				if err != nil {
 					return err
 				}
+				a.warnOf(link.Warning)
 				if a.json {
 					return a.writeJSON(link)
 				}
@@ -36,6 +48,8 @@ Pass it to 'p2pnode run --link', to subscriber.Open in Go, or to follow in JavaS
 			})
 		},
 	}
+	c.Flags().StringVar(&shown, "show", "", "print what this `LINK` holds; @FILE reads it from a file")
+	return c
 }
 
 // showLink prints a link on a line of its own, and notes where it leads.

@@ -1,0 +1,111 @@
+package main
+
+// This file holds 'link --show'.
+
+import (
+	"strings"
+
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
+)
+
+const maxLinkFile = 256 << 10 // as much as invite.ParseLink searches
+
+// linkContents is the JSON form of 'link --show'.
+type linkContents struct {
+	Schema      string       `json:"schema"`
+	Network     string       `json:"network"`
+	Topic       string       `json:"topic"`
+	Private     bool         `json:"private"`
+	Role        string       `json:"role"` // of a node that follows the link: reader or member
+	Authorities []string     `json:"authorities"`
+	Members     []linkMember `json:"members"`
+}
+
+type linkMember struct {
+	ID    string   `json:"id"`
+	Addrs []string `json:"addrs"`
+}
+
+func (a *app) inspectLink(text string, args []string) error {
+	if len(args) > 0 {
+		return node.NewError(node.CodeBadUsage, nil, "--show takes one link, and no topic",
+			"put quotes around a text with spaces")
+	}
+	link, err := readLink(text)
+	if err != nil {
+		return err
+	}
+	contents := contentsOf(link)
+	if a.json {
+		return a.writeJSON(contents)
+	}
+	a.printLinkContents(contents)
+	return nil
+}
+
+// readLink parses a link, or the file that @FILE names.
+func readLink(text string) (invite.Link, error) {
+	if file, ok := strings.CutPrefix(text, "@"); ok {
+		content, err := input.ReadFile(file, maxLinkFile)
+		if err != nil {
+			return invite.Link{}, node.NewError(node.CodeBadUsage, err, "cannot read the link: "+err.Error(),
+				"give the link itself without @, or a file that holds it")
+		}
+		text = string(content)
+	}
+	link, err := invite.ParseLink(text)
+	if err != nil {
+		return invite.Link{}, node.NewError(node.CodeBadUsage, err, err.Error(), "")
+	}
+	return link, nil
+}
+
+func contentsOf(link invite.Link) linkContents {
+	c := linkContents{
+		Schema: "p2pnode.link-contents/v1", Network: link.Network, Topic: link.Topic, Role: "member",
+		Authorities: []string{}, Members: []linkMember{},
+	}
+	if len(link.Authorities) > 0 {
+		c.Private, c.Role = true, "reader"
+	}
+	for _, id := range link.Authorities {
+		c.Authorities = append(c.Authorities, id.String())
+	}
+	for _, p := range link.Peers {
+		member := linkMember{ID: p.ID.String(), Addrs: []string{}}
+		for _, addr := range p.Addrs {
+			member.Addrs = append(member.Addrs, addr.String())
+		}
+		c.Members = append(c.Members, member)
+	}
+	return c
+}
+
+// printLinkContents escapes every value, because a DNS name in an address can be any text.
+func (a *app) printLinkContents(c linkContents) {
+	line := func(label, value string) { a.printf("%-10s %s\n", label, plain(value)) }
+	if c.Private {
+		line("network", c.Network+" (private)")
+	} else {
+		line("network", c.Network+" (open)")
+	}
+	line("topic", c.Topic)
+	for _, id := range c.Authorities {
+		line("authority", id)
+	}
+	for _, member := range c.Members {
+		line("member", firstOf(member.ID, "(no ID)"))
+		for _, addr := range member.Addrs {
+			line("  address", addr)
+		}
+	}
+	if c.Private {
+		a.printf("\nWith 'p2pnode run --link', this node becomes a reader of the topic %s.\n", c.Topic)
+		a.printf("It cannot write, and sends the network none of its keys.\n")
+	} else {
+		a.printf("\nWith 'p2pnode run --link', this node becomes a full member of an open network.\n")
+		a.printf("It shares its keys with that network, and any peer can read and overwrite them.\n")
+	}
+}
