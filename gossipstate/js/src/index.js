@@ -177,7 +177,10 @@ export class Follower {
     const link = options.link === undefined ? undefined : parseLink(options.link), given = link ?? invite
     const { network = given?.network ?? 'main', peers = given?.peers ?? [], authorities = given?.authorities ?? [] } = options
     const { topic = link?.topic ?? 'main', timeout = 10_000, maxMemory = DEFAULT_MAX_MEMORY, signal, onError, onContact } = options
-    const { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub), interval = pubsub ? 5000 : 1000 } = options
+    const gossipTopic = `/p2pnode/${network}/state/${topic}/1`
+    let { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub) } = options
+    if (link && pubsub?.topicValidators.has(gossipTopic)) pubsub = null // the link may lead to another network of that name
+    const { interval = pubsub ? 5000 : 1000 } = options
     for (const [option, name] of Object.entries({ network, topic })) {
       if (!validName(name)) throw new TypeError(`${option} ${JSON.stringify(name)} must be 1 to 32 characters of a-z, 0-9 and -`)
     }
@@ -185,7 +188,6 @@ export class Follower {
       if (!(value >= 0) || (option === 'interval' && value >= 2 ** 31)) throw new TypeError(`${option} ${value} is out of range`)
     }
     if (!Array.isArray(peers) || !Array.isArray(authorities)) throw new TypeError('peers and authorities must be arrays')
-    const gossipTopic = `/p2pnode/${network}/state/${topic}/1`
     if (pubsub?.topicValidators.has(gossipTopic)) throw new Error(`this libp2p node already follows ${gossipTopic}: share that follower, or close it`)
     if (libp2p.status !== 'started') throw new Error('the libp2p node is not started')
     signal?.throwIfAborted()

@@ -161,6 +161,42 @@ for (const access of ['open', 'private', 'feed']) {
   }
 }
 
+test('two links to networks of one name share a libp2p node', async (t) => {
+  const defer = cleanups(t), program = await binary(await scratch(defer)), libp2p = await startLibp2p(defer), all = []
+  for (const name of ['first', 'second']) {
+    const { writer, address, options } = await startNetwork(defer, program, 'open', 1)
+    all.push({ name, writer, state: await follow(libp2p, { ...options, peers: [address] }) })
+  }
+  for (const { name, writer } of all) await writer.set(`app/${name}`, '1')
+  for (const { name, state } of all) {
+    await eventually(() => assert.deepEqual(state.list('app/').map((item) => item.key), [`app/${name}`]))
+  }
+  const [first, second] = all
+  await first.state.close()
+  await second.writer.set('later', '1')
+  await eventually(() => assert.ok(second.state.get('later')))
+})
+
+// libp2p's own connection monitor ends the silent connection, which takes too long to repeat for each kind of network.
+test('a client moves to the second address when the path to the first fails', async (t) => {
+  const defer = cleanups(t), { writer, address, options } = await startNetwork(defer, await binary(await scratch(defer)), 'open', 1)
+  let failed = false
+  const path = createServer((client) => {
+    const upstream = connect(writer.port, '127.0.0.1')
+    for (const [from, to] of [[client, upstream], [upstream, client]]) {
+      from.on('data', (data) => failed || to.write(data)).on('error', () => {})
+      defer(() => from.destroy())
+    }
+  })
+  await once(path.listen(0, '127.0.0.1'), 'listening')
+  defer(() => path.close())
+  const peers = [address.replace(`/${writer.port}/`, `/${path.address().port}/`), address]
+  const state = await follow(await startLibp2p(defer), { ...options, peers, discover: false })
+  failed = true
+  await writer.set('later', '1')
+  await eventually(() => assert.ok(state.get('later')))
+})
+
 test('a damaged link is refused', async (t) => {
   const libp2p = await startLibp2p(cleanups(t))
   await assert.rejects(follow(libp2p, { link: 'p2plink1_EgR0ZXN0' }), /the link is mistyped or incomplete/)
