@@ -13,10 +13,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
@@ -62,7 +62,7 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 		return err
 	}
 	n.paths = p2phost.NewPaths()
-	secured, err := n.transports(resources)
+	shared, err := n.sharedOptions(resources)
 	if err != nil {
 		return err
 	}
@@ -70,27 +70,15 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 	if err != nil {
 		return err
 	}
-	known, err := p2phost.NewPeerstore()
-	if err != nil {
-		return err
-	}
-	if err := p2phost.PreallocateSegments(connections.Notifee(), known); err != nil {
-		return fmt.Errorf("peer store: %w", err)
-	}
 	options := []libp2p.Option{
 		libp2p.Identity(key),
 		libp2p.ResourceManager(resources),
-		libp2p.Peerstore(known),
 		libp2p.ListenAddrs(listen...),
-		secured,
+		shared,
 		browsers,
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
 		libp2p.AddrsFactory(n.advertisedAddrs),
-		libp2p.SwarmOpts(swarm.WithDialRanker(n.paths.RankDials)),
-		// Disable black hole detection: after a long outage it would block the dials needed to reconnect.
-		libp2p.UDPBlackHoleSuccessCounter(nil),
-		libp2p.IPv6BlackHoleSuccessCounter(nil),
 	}
 	if simulated != nil {
 		options = append(options, *simulated)
@@ -114,6 +102,9 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 	n.identityGater = replica.NewTwinGater(n.info.ID, n.gater)
 	if n.host, err = libp2p.New(append(options, libp2p.ConnectionGater(n.identityGater))...); err != nil {
 		return p2phost.ListenError(listen, err)
+	}
+	if err := p2phost.PreallocateSegments(connections.Notifee(), n.host.Peerstore()); err != nil {
+		return fmt.Errorf("peer store: %w", err)
 	}
 	n.bare = n.host
 	n.host, n.admission.Host = n.gate.Guard(n.bare), n.bare
@@ -145,14 +136,18 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 	return nil
 }
 
-// transports returns the transports between nodes. Only in a testnet, whose files mark its nodes' homes, can faults be injected.
-func (n *Node) transports(resources network.ResourceManager) (libp2p.Option, error) {
+// sharedOptions returns the options that a node shares with subscribers. Only in a testnet, whose files mark its nodes' homes, can
+// faults be injected.
+func (n *Node) sharedOptions(resources network.ResourceManager) (libp2p.Option, error) {
+	cfg := hostopts.Config{TCP: n.paths.NewTCP, AvoidsTCP: n.paths.AvoidsTCP}
+	var overQUIC libp2p.Option
 	if n.cfg.Profile == ProfileLocal && n.cfg.DataDir != "" && strings.HasPrefix(n.cfg.Network.Name, "testnet-") {
 		if faults := faultnet.Open(n.cfg.DataDir); faults != nil {
-			return p2phost.FaultyTransports(faults, resources)
+			cfg.TCP, overQUIC = p2phost.FaultyTransports(faults, resources)
 		}
 	}
-	return n.paths.Transports()
+	shared, err := hostopts.New(cfg)
+	return libp2p.ChainOptions(shared, overQUIC), err
 }
 
 // maxMesh is the default network.max_peers. A mesh grows beyond its target only by peers that need it for their own, and a well-connected

@@ -293,7 +293,7 @@ func (n *Node) makeComponents() error {
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
 	}
-	cfg.Logger = n.log
+	cfg.Logger, cfg.Silent = n.log, n.paths.Silent
 	cfg.Liveness.BeatInterval = n.cfg.Membership.BeatInterval
 	cfg.Liveness.BeatBudget = n.cfg.Membership.BeatBudget
 	cfg.Liveness.PhiSuspect = n.cfg.Membership.PhiSuspect

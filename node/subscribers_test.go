@@ -3,6 +3,7 @@ package node
 import (
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 // subscriberEvents are what may happen to a subscription. Each leaves the subscribers of s running. The JavaScript client
@@ -65,6 +67,31 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 						}
 					}
 				}
+			}
+		}
+	},
+	"one of two paths fails": func(t *testing.T, s *simFeed) {
+		entry, spare := s.entry(), s.nextIP()
+		used, _ := addrs.IP(entry.Info().Listen[0])
+		s.stopMembers(entry)
+		entry.cfg.Network.Listen = append(entry.cfg.Network.Listen, quicAt(spare))
+		s.lost.Store(spare, true) // so that all connect to the first address
+		s.startMembers(entry)
+		s.subscribe()
+		s.requireGossip()
+		time.Sleep(10 * time.Second)
+		s.lost.Delete(spare)
+		s.lost.Store(used.String(), true)
+		s.subscribers = slices.DeleteFunc(s.subscribers, func(sub *simSubscriber) bool { return sub.kind == plain })
+
+		s.write("after", "1")
+		s.await(8*time.Second, "a member has the write", func(sub *simSubscriber) bool {
+			return slices.Contains(s.nonMembers(), sub) || sub.has("after")
+		})
+		s.await(15*time.Second, "it has the write", func(sub *simSubscriber) bool { return sub.has("after") })
+		for _, m := range s.members {
+			for _, c := range m.Replica().Counts() {
+				require.False(t, c.Name == replica.CountTransition && c.Label == "dead", "%s has declared a member dead", m.cfg.Node.Name)
 			}
 		}
 	},

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
@@ -158,5 +159,19 @@ func TestSubscriberThatALimitRefusesIsTold(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, topic.Contact().Err)
 		require.NoError(t, topic.Close())
+	})
+}
+
+func TestOpenThatTimesOutNamesTheLastFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimFeed(t, openToAll, 1)
+		cfg := subscriber.Config{Host: s.net.Host(s.nextIP(), 0)}
+		defer cfg.Host.Close()
+		s.link.Peers[0].ID = replica.PeerOf(invite.New().Key())
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := subscriber.Open(ctx, s.link.String(), cfg)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, s.entry().Info().ID.String(), "the error names the peer that has answered instead")
 	})
 }

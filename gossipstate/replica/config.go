@@ -117,7 +117,8 @@ type Config struct {
 	// created on Gate.Guard. If all Peers have IDs, it uses only those and the members that they know. Default false.
 	Reader bool
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
-	// connections that it has no room for. With the default, false, it never closes a connection.
+	// connections that it has no room for. With the default, false, it closes a connection only to replace it: when
+	// it leads to a node or its relay, and gets no answers although that peer answers on another one.
 	OwnsHost bool
 	// KeepNonMember reports whether a new connection to a non-member stays open despite OwnsHost, as that to a relay must. No
 	// lists are exchanged on it, and the Gate still refuses its streams. It is called concurrently, and may block until the
@@ -133,6 +134,9 @@ type Config struct {
 	// Gater is the host's connection gater, or nil if there is none. Probes of silent members bypass the swarm, so they consult the
 	// gater directly. With a *TwinGater, a node also learns of processes with a copy of its key that were refused at start-up.
 	Gater connmgr.ConnectionGater
+	// Silent is called with a connection whose transport has stopped getting acknowledgements, before each attempt to replace it.
+	// It is called concurrently, and must not block. The default is nil.
+	Silent func(network.Conn)
 	// Logger receives the replica's infrequent log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }

@@ -46,6 +46,9 @@ type Contact struct {
 	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, or if a reader's topic is not
 	// published. For either kind of reader, it wraps ErrTooManyReaders while it waits for a member that has room.
 	Err error `json:"-"`
+	// Failure says for humans why the latest dials or the latest sync of a Follower or a reader have failed. It is "" if none has,
+	// and while the topic is current.
+	Failure string `json:"-"`
 	// Reader reports whether the node reads published topics, or tries to, and so cannot change who is a member.
 	Reader bool `json:"-"`
 	// WasCurrent reports whether the topic has been current in this process. Until then the node may show older values
@@ -167,8 +170,8 @@ func (r *Replica) incompleteError(view *holder.View, topic string) error {
 }
 
 // publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower or
-// reader, or nil.
-func (r *Replica) publishContacts(view *holder.View, fault error, reader bool) {
+// reader, or nil, and failure is its Contact.Failure.
+func (r *Replica) publishContacts(view *holder.View, fault error, failure string, reader bool) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
 	for name, result := range view.Contact.Results {
@@ -182,6 +185,9 @@ func (r *Replica) publishContacts(view *holder.View, fault error, reader bool) {
 		}
 		if fault != nil && c.State == ContactCurrent {
 			c.State = ContactSyncing
+		}
+		if c.State != ContactCurrent {
+			c.Failure = failure
 		}
 		c.WasCurrent = c.State == ContactCurrent || (old.of(name).WasCurrent && !c.Empty)
 		for _, id := range result.Missing {

@@ -56,6 +56,7 @@ func (r *Replica) startProbes(tasks *tasks, view *holder.View, ready *membership
 	}
 	for _, d := range ready.Dial {
 		p, signed := PeerOf(d.Owner), signedAddrs(view, d.Owner)
+		r.silence.Missed(p)
 		var port multiaddr.Multiaddr
 		if d.Stream != nil {
 			port = beatsOf(d.Stream).port

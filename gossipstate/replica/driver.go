@@ -171,7 +171,11 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now tim
 	case t.view.IsRefused() && t.wantsFeed():
 		fault = t.notAdmitted()
 	}
-	d.t.r.publishContacts(d.t.view, cmp.Or(fault, d.t.limitError(now)), d.t.wantsFeed())
+	var failure string
+	if d.t.redials() {
+		failure = d.t.redial.latestFailure()
+	}
+	d.t.r.publishContacts(d.t.view, cmp.Or(fault, d.t.limitError(now)), failure, d.t.wantsFeed())
 	d.t.r.clock.compare(neighbours, alone)
 }
 

@@ -128,6 +128,10 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	id, _ := linkID(p)
 	t.feed.fetching = false
+	if err != nil {
+		t.r.silence.Missed(p)
+		t.redial.failure = fmt.Sprintf("reading from %s: %v", p, err)
+	}
 	if err != nil || g.Status != session.StatusReader || !t.r.isConnected(p) {
 		t.r.log.Debug("cannot read the published topics", "peer", p, "status", g.Status, "error", err)
 		t.holder.LoseSource(id)

@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -26,6 +27,8 @@ const (
 	maxGuesses   = 4 // other peers that are dialled at a time
 	dialsInRound = 3 // known nodes that one round begins to dial
 
+	maxNamedFailures = 6 // addresses in Contact.Failure
+
 	redialMin   = 250 * time.Millisecond
 	redialMax   = 1500 * time.Millisecond // so that a node that returns is found within 2 s
 	redialSpare = 30 * time.Second        // the longest delay for a node that keeps closing the connection
@@ -40,6 +43,7 @@ type target struct {
 	given  []multiaddr.Multiaddr // its addresses in Config.Peers, which are never dropped
 	chosen bool                  // the application has given it, or has connected to it first; it is never dropped
 	stop   context.CancelFunc    // nil unless it is being dialled
+	dialer *bootstrap.Dialer     // the latest one; may be nil
 }
 
 func (t *target) stopDialling() {
@@ -82,6 +86,7 @@ type redialer struct {
 	since   time.Time // when the outage began; zero while the follower is served
 	slow    bool      // see fastRedialFor
 	stored  []byte    // the knownRecord
+	failure string    // why the latest dial or sync has failed
 }
 
 // remember records the present addresses of a node, and keeps its names.
@@ -104,6 +109,24 @@ func (d *redialer) endOutage(now time.Time) {
 		d.next = now
 	}
 	d.guesses, d.since, d.slow = nil, time.Time{}, false
+}
+
+// latestFailure returns why the nodes that are being dialled cannot be reached, or else why the latest sync has failed.
+func (d *redialer) latestFailure() string {
+	var causes []string
+	for _, t := range d.known {
+		if t.stop == nil || t.dialer == nil {
+			continue
+		}
+		for addr, cause := range t.dialer.State().Failures {
+			causes = append(causes, addr+": "+cause)
+		}
+	}
+	if len(causes) > 0 {
+		slices.Sort(causes)
+		d.failure = strings.Join(causes[:min(len(causes), maxNamedFailures)], "; ")
+	}
+	return d.failure
 }
 
 // loadKnown begins with Config.Peers and the nodes that an earlier process has stored.
@@ -295,9 +318,9 @@ func (t *loop) startDialling(target *target) {
 	}
 	cfg.Enough = func() bool { return true } // selects SpareBackoff for a node that is full or refuses this host
 	ctx, stop := context.WithCancel(t.tasks.ctx)
-	target.stop = stop
+	dialer, err := bootstrap.New(t.r.bare, cfg)
+	target.stop, target.dialer = stop, dialer
 	t.tasks.spawn(func(context.Context) {
-		dialer, err := bootstrap.New(t.r.bare, cfg)
 		if err == nil {
 			err = dialer.Run(ctx)
 		}

@@ -141,7 +141,7 @@ func (t *loop) connected(p peer.ID) {
 	if !t.isOfNetwork(p) {
 		return
 	}
-	isNode := t.r.speaks(p, t.r.beatProtocol())
+	isNode := t.r.isNode(p)
 	switch {
 	case t.r.follows && isNode:
 		t.rememberNode(p)

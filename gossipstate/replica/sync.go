@@ -186,6 +186,8 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		switch {
 		case err != nil:
 			r.counters.one(CountSync, syncFailure(err))
+			r.silence.Missed(l.peer)
+			t.redial.failure = err.Error()
 			r.log.Debug("sync failed", "peer", l.peer.ShortString(), "error", err)
 		case state.Result(true).Repaired > 0:
 			r.counters.one(CountSync, "repaired")

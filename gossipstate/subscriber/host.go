@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/holepunch"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
 )
 
 // How long a new host waits for its public address, and how often it checks. libp2p itself checks after 250 and 750 ms.
@@ -27,10 +29,12 @@ func newHost(members []peer.AddrInfo) (host.Host, error) {
 		listen = libp2p.ListenAddrStrings(
 			"/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip6/::/tcp/0", "/ip6/::/udp/0/quic-v1")
 	}
+	shared, err := hostopts.New(hostopts.Config{DialsBrowserAddrs: true})
+	if err != nil {
+		return nil, err
+	}
 	offer := new(punchOffer)
-	h, err := libp2p.New(listen, libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithAddrFilter(offer)),
-		// After a long outage, black hole detection would block the dials that end it.
-		libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil))
+	h, err := libp2p.New(shared, listen, libp2p.EnableRelay(), libp2p.EnableHolePunching(holepunch.WithAddrFilter(offer)))
 	if err == nil {
 		offer.listening.Store(new(h.Network().ListenAddresses()))
 	}

@@ -132,13 +132,21 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 		return err
 	}
 	if err = follower.AwaitSync(ctx); err != nil && ctx.Err() != nil {
-		if cause := topic.Contact().Err; cause != nil {
-			err = fmt.Errorf("%w: %w", cause, err)
-		}
-		tried := invite.Token{Peers: link.Peers}.Endpoints()
-		return fmt.Errorf("no member has sent topic %s; tried %s: %w", link.Topic, strings.Join(tried, ", "), err)
+		return timeoutError(link, topic.Contact(), err)
 	}
 	return err
+}
+
+// timeoutError adds to the error of a context why no member has sent the topic.
+func timeoutError(link invite.Link, c replica.Contact, err error) error {
+	switch {
+	case c.Err != nil:
+		err = fmt.Errorf("%w: %w", c.Err, err)
+	case c.Failure != "":
+		err = fmt.Errorf("the last failure was %s: %w", c.Failure, err)
+	}
+	tried := invite.Token{Peers: link.Peers}.Endpoints()
+	return fmt.Errorf("no member has sent topic %s; tried %s: %w", link.Topic, strings.Join(tried, ", "), err)
 }
 
 // startPubsub starts a pubsub that lasts until Close.

@@ -20,9 +20,9 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
-	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 // dialTimeout limits one dial. It exceeds the transports' own timeout of 5 s, whose errors are more informative.
@@ -92,14 +92,13 @@ func DialEach(ctx context.Context, gater connmgr.ConnectionGater, targets []peer
 
 // newDialHost returns a host that dials but does not listen.
 func newDialHost(gater connmgr.ConnectionGater) (host.Host, error) {
-	secured, err := p2phost.Transports()
+	shared, err := hostopts.New(hostopts.Config{})
 	if err != nil {
 		return nil, err
 	}
 	h, err := libp2p.New(
-		libp2p.NoListenAddrs, secured, libp2p.ResourceManager(&network.NullResourceManager{}), libp2p.DisableMetrics(), libp2p.Ping(false),
-		libp2p.DisableIdentifyAddressDiscovery(), libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil),
-		libp2p.ConnectionGater(gater))
+		libp2p.NoListenAddrs, shared, libp2p.ResourceManager(&network.NullResourceManager{}), libp2p.DisableMetrics(), libp2p.Ping(false),
+		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ConnectionGater(gater))
 	if err != nil {
 		return nil, fmt.Errorf("create a host for test dials: %w", err)
 	}

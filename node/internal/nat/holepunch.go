@@ -56,10 +56,9 @@ type holePuncher struct {
 	done chan struct{}
 	wg   sync.WaitGroup // background retries and closes
 
-	failed     chan struct{} // holds a token after a failed attempt
-	firstTried chan struct{} // closed after the first attempt
-	offers     cache.LRU[peer.ID, offer]
-	public     func() []multiaddr.Multiaddr // set by start
+	failed chan struct{} // holds a token after a failed attempt
+	offers cache.LRU[peer.ID, offer]
+	public func() []multiaddr.Multiaddr // set by start
 
 	mu       sync.Mutex
 	host     host.Host
@@ -72,7 +71,7 @@ func newHolePuncher(log *slog.Logger) *holePuncher {
 	offers := cache.New[peer.ID, offer](maxPunches)
 	return &holePuncher{
 		log: log, offers: offers, retrying: map[peer.ID]bool{},
-		done: make(chan struct{}), failed: make(chan struct{}, 1), firstTried: make(chan struct{}),
+		done: make(chan struct{}), failed: make(chan struct{}, 1),
 	}
 }
 
@@ -291,9 +290,6 @@ func (p *holePuncher) Trace(e *holepunch.Event) {
 	p.log.Debug("hole punch", "peer", punch.Peer, "took", punch.Took, "error", punch.Err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.recent) == 0 {
-		close(p.firstTried)
-	}
 	p.recent = slices.DeleteFunc(p.recent, func(old HolePunch) bool { return old.Peer == punch.Peer })
 	p.recent = append(p.recent, punch)
 	p.recent = p.recent[max(0, len(p.recent)-maxPunches):]

@@ -153,7 +153,7 @@ func (r *Manager) Run(ctx context.Context) error {
 	loops.Go(func() { r.relays.run(ctx) })
 	loops.Go(func() { r.recheckLoop(ctx) })
 	interfacesChanged := make(chan struct{}, 1)
-	loops.Go(func() { r.closeDeadLoop(ctx, interfacesChanged) })
+	loops.Go(func() { r.followInterfaces(ctx, interfacesChanged) })
 	if watch := r.cfg.WatchInterfaces; watch != nil {
 		loops.Go(func() { watch(ctx, func() { wait.Signal(interfacesChanged) }) })
 	}

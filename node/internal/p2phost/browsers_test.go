@@ -5,14 +5,13 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"math/big"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 func TestCertificateFollowsItsFiles(t *testing.T) {
@@ -20,8 +19,7 @@ func TestCertificateFollowsItsFiles(t *testing.T) {
 	issue := func() []byte {
 		public, private, err := ed25519.GenerateKey(nil)
 		require.NoError(t, err)
-		template, err := certificateTemplate()
-		require.NoError(t, err)
+		template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 		der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 		require.NoError(t, err)
 		key, err := x509.MarshalPKCS8PrivateKey(private)
@@ -38,11 +36,4 @@ func TestCertificateFollowsItsFiles(t *testing.T) {
 	require.Equal(t, renewed, c.at(began.Add(certificateRefresh)).Certificate[0])
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	require.Equal(t, renewed, c.at(began.Add(2 * certificateRefresh)).Certificate[0], "invalid files leave the certificate in place")
-}
-
-func TestBrowserAddressesAreNotDialled(t *testing.T) {
-	list := addrs.MustParse([]string{"/ip4/10.0.0.1/tcp/1", "/ip4/10.0.0.1/tcp/2/ws", "/ip4/10.0.0.1/udp/1/quic-v1/webtransport"})
-	ranked := RankDials(list)
-	require.Len(t, ranked, 1)
-	require.Equal(t, list[0], ranked[0].Addr)
 }

@@ -19,14 +19,12 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/faultnet"
 )
 
-// FaultyTransports is like Transports, but sends all traffic through faults. resources must be the host's resource manager.
-func FaultyTransports(faults *faultnet.Net, resources network.ResourceManager) (libp2p.Option, error) {
-	secured, err := transports(func(upgrader transport.Upgrader) (*faultyTCP, error) {
+// FaultyTransports returns the constructor of a TCP transport, and the option for QUIC, that send all traffic through faults.
+// resources must be the host's resource manager.
+func FaultyTransports(faults *faultnet.Net, resources network.ResourceManager) (newTCP any, overQUIC libp2p.Option) {
+	newTCP = func(upgrader transport.Upgrader) (*faultyTCP, error) {
 		plain, err := tcp.NewTCPTransport(upgrader, resources, nil)
 		return &faultyTCP{plain, upgrader, resources, faults}, err
-	})
-	if err != nil {
-		return nil, err
 	}
 	// libp2p limits QUIC handshakes only with its default sockets, so the limits are set up again here.
 	admit := func(ctx context.Context, client *quic.ClientInfo) (context.Context, error) {
@@ -38,9 +36,9 @@ func FaultyTransports(faults *faultnet.Net, resources network.ResourceManager) (
 		context.AfterFunc(ctx, scope.Done)
 		return network.WithConnManagementScope(ctx, scope), nil
 	}
-	return libp2p.ChainOptions(secured, libp2p.QUICReuse(quicreuse.NewConnManager,
+	return newTCP, libp2p.QUICReuse(quicreuse.NewConnManager,
 		quicreuse.OverrideListenUDP(faults.ListenUDP), quicreuse.ConnContext(admit), quicreuse.VerifySourceAddress(resources.VerifySourceAddress),
-	)), nil
+	)
 }
 
 // connectTimeout is libp2p's own limit for a TCP handshake.

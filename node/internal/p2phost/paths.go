@@ -10,13 +10,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/transport"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
@@ -34,7 +33,7 @@ const (
 
 // Paths remembers the IP addresses to which TCP has stalled because of the MTU. It is safe for concurrent use.
 type Paths struct {
-	stalls chan *watchedConn
+	stalls chan network.Conn
 	holes  cache.LRU[netip.Addr, BlackHole]
 }
 
@@ -48,28 +47,26 @@ type BlackHole struct {
 // NewPaths returns a Paths that knows no path yet.
 func NewPaths() *Paths {
 	holes := cache.New[netip.Addr, BlackHole](maxBlackHoles)
-	return &Paths{stalls: make(chan *watchedConn, maxMTUTests), holes: holes}
+	return &Paths{stalls: make(chan network.Conn, maxMTUTests), holes: holes}
 }
 
-// Transports is like the function Transports, but reports stalled TCP connections to Run.
-func (p *Paths) Transports() (libp2p.Option, error) {
-	return transports(func(upgrader transport.Upgrader, resources network.ResourceManager) (*tcp.TcpTransport, error) {
-		return tcp.NewTCPTransport(watchingUpgrader{upgrader, p}, resources, nil)
-	})
+// NewTCP is the constructor of a TCP transport that briefly refuses the peers to which TCP has just stalled.
+func (p *Paths) NewTCP(upgrader transport.Upgrader, resources network.ResourceManager) (*tcp.TcpTransport, error) {
+	return tcp.NewTCPTransport(refusingUpgrader{upgrader, p}, resources, nil)
 }
 
-// RankDials is like the function RankDials, but puts QUIC first if TCP has stalled at any of the addresses.
-func (p *Paths) RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
-	if !slices.ContainsFunc(list, func(a multiaddr.Multiaddr) bool { return p.stalledWithin(a, preferQUICFor) }) {
-		return RankDials(list)
+// AvoidsTCP reports whether TCP has lately stalled at the IP address of addr.
+func (p *Paths) AvoidsTCP(addr multiaddr.Multiaddr) bool { return p.stalledWithin(addr, preferQUICFor) }
+
+// Silent reports a connection that gets no acknowledgements. Run tests whether the MTU is the cause.
+func (p *Paths) Silent(c network.Conn) {
+	if !addrs.IsTCP(c.RemoteMultiaddr()) {
+		return
 	}
-	ranked := swarm.DefaultDialRanker(slices.DeleteFunc(slices.Clone(list), addrs.ForBrowsers))
-	for i := range ranked {
-		if addrs.IsTCP(ranked[i].Addr) {
-			ranked[i].Delay += refuseTCPFor
-		}
+	select {
+	case p.stalls <- c:
+	default: // it is reported again
 	}
-	return ranked
 }
 
 // Latest returns the path on which TCP has stalled last; ok is false if there is none.
@@ -95,11 +92,7 @@ func (p *Paths) Run(ctx context.Context, h host.Host, log *slog.Logger) error {
 		case <-ctx.Done():
 			return tests.Wait()
 		case c := <-p.stalls:
-			for _, conn := range h.Network().Conns() {
-				if conn.RemoteMultiaddr().Equal(c.RemoteMultiaddr()) && conn.LocalMultiaddr().Equal(c.LocalMultiaddr()) {
-					tests.TryGo(func() error { p.replace(ctx, h, conn, log); return nil }) // otherwise c is reported again
-				}
-			}
+			tests.TryGo(func() error { p.replace(ctx, h, c, log); return nil }) // otherwise c is reported again
 		}
 	}
 }
@@ -138,4 +131,29 @@ func tcpListener(conn network.Conn, advertised []multiaddr.Multiaddr) multiaddr.
 		return remote // libp2p also dials from its listening port
 	}
 	return advertised[i]
+}
+
+type refusingUpgrader struct {
+	transport.Upgrader
+	paths *Paths
+}
+
+func (u refusingUpgrader) UpgradeGatedMaListener(t transport.Transport, l transport.GatedMaListener) transport.Listener {
+	return u.Upgrader.UpgradeGatedMaListener(t, refusingListener{l, u.paths})
+}
+
+type refusingListener struct {
+	transport.GatedMaListener
+	paths *Paths
+}
+
+func (l refusingListener) Accept() (manet.Conn, network.ConnManagementScope, error) {
+	for {
+		conn, scope, err := l.GatedMaListener.Accept()
+		if err != nil || !l.paths.stalledWithin(conn.RemoteMultiaddr(), refuseTCPFor) {
+			return conn, scope, err
+		}
+		conn.Close()
+		scope.Done()
+	}
 }

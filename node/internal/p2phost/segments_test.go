@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/host/peerstore/pstoremem"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/stretchr/testify/require"
 )
@@ -12,7 +13,7 @@ func TestTheFirstPeerOfASegmentTakesNoMoreMemoryThanTheNext(t *testing.T) {
 	connections, err := connmgr.NewConnManager(1, 2)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, connections.Close()) })
-	known, err := NewPeerstore()
+	known, err := pstoremem.NewPeerstore()
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, known.Close()) })
 	require.NoError(t, PreallocateSegments(connections.Notifee(), known))

@@ -61,7 +61,7 @@ func (pr *Prober) Reach(ctx context.Context, p peer.ID, addrs []multiaddr.Multia
 				a.err = pr.yieldToPing(ctx, addr, a.conclusive, pingFailed)
 			}
 			if a.err == nil {
-				a.err = pr.handshake(ctx, p, addr)
+				a.err = pr.Handshake(ctx, p, addr)
 			}
 			// The kernel may close the listener of a killed process last. It then accepts the connection and resets it.
 			if a.conclusive && a.err != nil && !errors.Is(a.err, syscall.ECONNREFUSED) && pr.Refuses(ctx, addr) {
@@ -146,7 +146,7 @@ func (pr *Prober) ListenAddr(ctx context.Context, p peer.ID, addrs []multiaddr.M
 	answered := make(chan multiaddr.Multiaddr, len(addrs))
 	for _, addr := range addrs {
 		go func() {
-			if pr.handshake(ctx, p, addr) != nil {
+			if pr.Handshake(ctx, p, addr) != nil {
 				addr = nil
 			}
 			answered <- addr
@@ -192,8 +192,8 @@ func (pr *Prober) Connect(ctx context.Context, p peer.ID, addr multiaddr.Multiad
 	return tr.Dial(ctx, addr, p)
 }
 
-// handshake connects to p at addr and closes the connection.
-func (pr *Prober) handshake(ctx context.Context, p peer.ID, addr multiaddr.Multiaddr) error {
+// Handshake connects to p at addr and closes the connection.
+func (pr *Prober) Handshake(ctx context.Context, p peer.ID, addr multiaddr.Multiaddr) error {
 	conn, err := pr.Connect(ctx, p, addr)
 	if err != nil {
 		return err

@@ -1,9 +1,12 @@
-package p2phost
+package hostopts
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 )
@@ -26,7 +29,7 @@ func TestTCPIsDialledFirstOnTheLocalNetworkAlone(t *testing.T) {
 			for _, s := range test.addrs {
 				addrs = append(addrs, multiaddr.StringCast(s))
 			}
-			ranked := RankDials(addrs)
+			ranked := Config{}.rank(addrs)
 			require.Len(t, ranked, len(test.addrs), "all are dialled in the end")
 			for _, r := range ranked {
 				if r.Addr.String() == test.first {
@@ -47,9 +50,34 @@ func TestOnlyDirectQUICOnTheLocalNetworkWaitsForTheTCPHandshakes(t *testing.T) {
 		"/ip4/127.0.0.1/udp/4747/quic-v1":        loopbackDelay,
 		"/ip4/11.1.2.3/udp/4747/quic-v1":         0,
 	} {
-		ranked := RankDials([]multiaddr.Multiaddr{multiaddr.StringCast(addr), multiaddr.StringCast("/ip4/10.0.0.7/tcp/4747")})
+		ranked := Config{}.rank([]multiaddr.Multiaddr{multiaddr.StringCast(addr), multiaddr.StringCast("/ip4/10.0.0.7/tcp/4747")})
 		require.Len(t, ranked, 2)
 		require.Equal(t, addr, ranked[1].Addr.String())
 		require.Equal(t, want, ranked[1].Delay, addr)
 	}
+}
+
+func bothTransports(ip string) []multiaddr.Multiaddr {
+	return []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/" + ip + "/tcp/4747"), multiaddr.StringCast("/ip4/" + ip + "/udp/4747/quic-v1")}
+}
+
+func dialOrder(cfg Config, list []multiaddr.Multiaddr) (order []multiaddr.Multiaddr) {
+	ranked := cfg.rank(list)
+	slices.SortFunc(ranked, func(a, b network.AddrDelay) int { return cmp.Compare(a.Delay, b.Delay) })
+	for _, r := range ranked {
+		order = append(order, r.Addr)
+	}
+	return order
+}
+
+func TestQUICGoesFirstWhereTCPIsAvoided(t *testing.T) {
+	list := bothTransports("10.0.0.2")
+	avoids := Config{AvoidsTCP: func(multiaddr.Multiaddr) bool { return true }}
+	require.Equal(t, []multiaddr.Multiaddr{list[1], list[0]}, dialOrder(avoids, list))
+}
+
+func TestAddressesForBrowsersAreDialledLastOrNever(t *testing.T) {
+	list := append(bothTransports("10.0.0.2"), multiaddr.StringCast("/ip4/10.0.0.2/tcp/4748/ws"))
+	require.Equal(t, list[:2], dialOrder(Config{}, list))
+	require.Equal(t, list, dialOrder(Config{DialsBrowserAddrs: true}, list))
 }

@@ -1,8 +1,9 @@
 // This file holds the order in which a peer's addresses are dialled.
 
-package p2phost
+package hostopts
 
 import (
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -10,7 +11,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 // How long other dials on the local network wait for the TCP dials. They start at once when all TCP dials have failed.
@@ -25,17 +26,47 @@ const (
 	relayDelay = 100 * time.Millisecond
 )
 
-// RankDials ranks a peer's addresses as libp2p does, except that TCP goes first on a local network. The kernel acknowledges
+// fallbackDelay is how long the addresses wait that serve only if all others fail: those for browsers, and TCP where it is known
+// to fail (guess).
+const fallbackDelay = 2 * time.Second
+
+// rank is the network.DialRanker of a host.
+func (c Config) rank(list []multiaddr.Multiaddr) (ranked []network.AddrDelay) {
+	usual := slices.DeleteFunc(slices.Clone(list), isForBrowsers)
+	if c.AvoidsTCP != nil && slices.ContainsFunc(usual, c.AvoidsTCP) {
+		ranked = swarm.DefaultDialRanker(usual)
+		for i := range ranked {
+			if has(ranked[i].Addr, multiaddr.P_TCP) && !isCircuit(ranked[i].Addr) {
+				ranked[i].Delay += fallbackDelay
+			}
+		}
+	} else {
+		ranked = rankNearbyFirst(usual)
+	}
+	for _, addr := range list {
+		if c.DialsBrowserAddrs && isForBrowsers(addr) {
+			ranked = append(ranked, network.AddrDelay{Addr: addr, Delay: fallbackDelay}) // it ends when the other dials have failed
+		}
+	}
+	return ranked
+}
+
+func has(addr multiaddr.Multiaddr, protocol int) bool {
+	_, err := addr.ValueForProtocol(protocol)
+	return err == nil
+}
+
+func isCircuit(addr multiaddr.Multiaddr) bool     { return has(addr, multiaddr.P_CIRCUIT) }
+func isForBrowsers(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) != "" }
+
+// rankNearbyFirst ranks a peer's addresses as libp2p does, except that TCP goes first on a local network. The kernel acknowledges
 // TCP, whereas QUIC wakes both processes for acknowledgements and timers (measured: an idle node uses 1.7 times the CPU).
 // The kernel also closes the TCP connections of a dead process, whereas QUIC peers must time out. Over the Internet, QUIC is
-// better at NAT traversal and packet loss. Addresses for browsers are left out, so they are never dialled.
-func RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
+// better at NAT traversal and packet loss.
+func rankNearbyFirst(list []multiaddr.Multiaddr) []network.AddrDelay {
 	var nearby, others []multiaddr.Multiaddr
 	for _, addr := range list {
-		if addrs.ForBrowsers(addr) {
-			continue
-		}
-		if _, err := addr.ValueForProtocol(multiaddr.P_TCP); err == nil && !addrs.IsCircuit(addr) && manet.IsPrivateAddr(addr) {
+		if has(addr, multiaddr.P_TCP) && !isCircuit(addr) && manet.IsPrivateAddr(addr) {
 			nearby = append(nearby, addr)
 		} else {
 			others = append(others, addr)
@@ -48,7 +79,7 @@ func RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
 	for i := range ranked {
 		switch addr := ranked[i].Addr; {
 		case !manet.IsPrivateAddr(addr):
-		case addrs.IsCircuit(addr):
+		case isCircuit(addr):
 			ranked[i].Delay += relayDelay
 		case manet.IsIPLoopback(addr):
 			ranked[i].Delay += loopbackDelay

@@ -1,6 +1,6 @@
 // This file holds the bounded peerstore and the workarounds for libp2p's address leaks.
 
-package p2phost
+package hostopts
 
 import (
 	"errors"
@@ -11,8 +11,6 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
-	"github.com/libp2p/go-libp2p/core/event"
-	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/protocol"
@@ -21,7 +19,6 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
-	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 // Peerstore limits. Guesses, sized for a DHT of 1,000 nodes with about ten addresses each.
@@ -43,7 +40,7 @@ type boundedPeerstore struct {
 	expiring  *lru.Cache[peer.ID, time.Time] // last use of each peer with expiring addresses; the oldest is evicted
 }
 
-func NewPeerstore() (peerstore.Peerstore, error) {
+func newPeerstore() (peerstore.Peerstore, error) {
 	ps, err := pstoremem.NewPeerstore(
 		pstoremem.WithMaxProtocols(maxProtocols), pstoremem.WithMaxAddressesPerPeer(maxPeerAddrs),
 		pstoremem.WithMaxAddresses(maxAddrs), pstoremem.WithMaxSignedPeerRecords(maxAddrs))
@@ -89,7 +86,7 @@ func (k boundedPeerstore) SetProtocols(p peer.ID, protocols ...protocol.ID) erro
 
 // protocolRank returns a smaller number for a protocol that is more important to a node.
 func protocolRank(id protocol.ID) int {
-	prefixes := []string{"/meshsub/", "/floodsub/", addrs.ProtocolPrefix, "/ipfs/", "/libp2p/"}
+	prefixes := []string{"/meshsub/", "/floodsub/", "/p2pnode/", "/ipfs/", "/libp2p/"}
 	if i := slices.IndexFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(string(id), prefix) }); i >= 0 {
 		return i
 	}
@@ -137,29 +134,4 @@ func (k boundedPeerstore) UpdateAddrs(p peer.ID, oldTTL, newTTL time.Duration) {
 		_, _ = k.ConsumePeerRecord(signed, newTTL) // it was accepted before
 	}
 	k.AddAddrs(p, addrrank.Best(addrs, maxPeerAddrs), newTTL)
-}
-
-// PubsubHost wraps the host that is given to gossipsub. gossipsub copies every peer's addresses into a second address book,
-// which is unbounded and has the same leak. That book serves only gossipsub's peer exchange, which is not used.
-type PubsubHost struct{ host.Host }
-
-// EventBus implements host.Host.
-func (h PubsubHost) EventBus() event.Bus { return pubsubBus{h.Host.EventBus()} }
-
-type pubsubBus struct{ event.Bus }
-
-// Subscribe implements event.Bus. It withholds identify events from the subscriber that fills the address book, which is the
-// only one that also subscribes to connectedness events.
-func (b pubsubBus) Subscribe(types any, opts ...event.SubscriptionOpt) (event.Subscription, error) {
-	several, _ := types.([]any)
-	if slices.ContainsFunc(several, isOf[event.EvtPeerConnectednessChanged]) {
-		types = slices.DeleteFunc(slices.Clone(several), isOf[event.EvtPeerIdentificationCompleted])
-	}
-	return b.Bus.Subscribe(types, opts...)
-}
-
-// isOf reports whether t is the bus's type token for events of type E.
-func isOf[E any](t any) bool {
-	_, is := t.(*E)
-	return is
 }

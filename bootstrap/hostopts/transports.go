@@ -1,6 +1,6 @@
 // This file holds the transports, security protocols and stream muxer.
 
-package p2phost
+package hostopts
 
 import (
 	"crypto/rand"
@@ -15,19 +15,15 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
-	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 )
 
 // measureRTT is how often yamux measures the round-trip time of a TCP connection to size its windows. The default of 30 s
 // costs an idle node six packets per minute and connection. Keep-alives are not affected.
 const measureRTT = 10 * time.Minute
 
-// Transports configures TCP and QUIC so that clock skew cannot prevent a connection. By default a host's TLS certificate is
-// valid from one hour before it starts, and a peer whose clock is further behind rejects it. The certificate only proves a
-// key, so QUIC uses one that is always valid, and TCP prefers Noise, which uses none.
-func Transports() (libp2p.Option, error) { return transports(tcp.NewTCPTransport) }
-
-// transports is Transports with the given constructor for TCP.
+// transports configures TCP, with the given constructor, and QUIC so that clock skew cannot prevent a connection. By default a
+// host's TLS certificate is valid from one hour before it starts, and a peer whose clock is further behind rejects it. The
+// certificate only proves a key, so QUIC uses one that is always valid, and TCP prefers Noise, which uses none.
 func transports(newTCP any) (libp2p.Option, error) {
 	certificate, err := certificateTemplate()
 	if err != nil {

@@ -1,4 +1,4 @@
-package p2phost
+package hostopts
 
 import (
 	"testing"
@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
+	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,7 +25,7 @@ func newSecured(t *testing.T, listen string, secured ...libp2p.Option) host.Host
 // That nodes meet whose clocks differ is a test of processes: see package testnet.
 func TestHostsOverTCPNeedNoCertificateAndSpeakTLSToWhoSpeaksNothingElse(t *testing.T) {
 	const listen = "/ip4/127.0.0.1/tcp/0"
-	secured, err := Transports()
+	secured, err := transports(tcp.NewTCPTransport)
 	require.NoError(t, err)
 	h := newSecured(t, listen, secured)
 	for want, other := range map[protocol.ID]host.Host{
@@ -38,7 +39,7 @@ func TestHostsOverTCPNeedNoCertificateAndSpeakTLSToWhoSpeaksNothingElse(t *testi
 
 func TestTransportsServeMoreThanOneHost(t *testing.T) {
 	const listen = "/ip4/127.0.0.1/udp/0/quic-v1"
-	secured, err := Transports()
+	secured, err := transports(tcp.NewTCPTransport)
 	require.NoError(t, err)
 	first, second := newSecured(t, listen, secured), newSecured(t, listen, secured)
 	require.NoError(t, first.Connect(t.Context(), *host.InfoFromHost(second)))

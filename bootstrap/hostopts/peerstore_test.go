@@ -1,17 +1,12 @@
-package p2phost
+package hostopts
 
 import (
 	"fmt"
-	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
-	"unsafe"
 
-	"github.com/libp2p/go-libp2p"
-	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/crypto"
-	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/record"
@@ -29,7 +24,7 @@ func leave(ps peerstore.Peerstore, p peer.ID) {
 
 func TestNothingIsLeftOfPeersThatAreLongGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ps, err := NewPeerstore()
+		ps, err := newPeerstore()
 		require.NoError(t, err)
 		defer ps.Close()
 		certified, ok := peerstore.GetCertifiedAddrBook(ps)
@@ -66,7 +61,7 @@ func TestNothingIsLeftOfPeersThatAreLongGone(t *testing.T) {
 }
 
 func TestWhatIsKnownOfPeersIsBounded(t *testing.T) {
-	ps, err := NewPeerstore()
+	ps, err := newPeerstore()
 	require.NoError(t, err)
 	defer ps.Close()
 	var addrs []multiaddr.Multiaddr
@@ -91,34 +86,15 @@ func TestWhatIsKnownOfPeersIsBounded(t *testing.T) {
 	require.Len(t, ps.Addrs("connected"), 1, "it may come back")
 }
 
-// A node's memory grew with every peer that it had ever met, for gossipsub wrote them all down.
-func TestGossipsubWritesNobodyDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.NoTransports)
-		require.NoError(t, err)
-		defer h.Close()
-		gossip, err := pubsub.NewGossipSub(t.Context(), PubsubHost{h})
-		require.NoError(t, err)
-		identified, err := h.EventBus().Emitter(new(event.EvtPeerIdentificationCompleted))
-		require.NoError(t, err)
-		defer identified.Close()
-		synctest.Wait() // gossipsub listens
-
-		key, _, err := crypto.GenerateEd25519Key(nil)
-		require.NoError(t, err)
-		id, err := peer.IDFromPrivateKey(key)
-		require.NoError(t, err)
-		addrs := []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/192.0.2.1/tcp/1")}
-		signed, err := record.Seal(&peer.PeerRecord{PeerID: id, Addrs: addrs, Seq: 1}, key)
-		require.NoError(t, err)
-		require.NoError(t, identified.Emit(event.EvtPeerIdentificationCompleted{Peer: id, SignedPeerRecord: signed}))
-		synctest.Wait()
-		require.Empty(t, addressesOf(gossip).PeersWithAddrs())
-	})
-}
-
-// addressesOf is gossipsub's own address book, which it shows to nobody.
-func addressesOf(gossip *pubsub.PubSub) peerstore.AddrBook {
-	book := reflect.ValueOf(gossip).Elem().FieldByName("rt").Elem().Elem().FieldByName("cab")
-	return reflect.NewAt(book.Type(), unsafe.Pointer(book.UnsafeAddr())).Elem().Interface().(peerstore.AddrBook)
+func TestPeerstoreKeepsRealAddressAmongBridges(t *testing.T) {
+	ps, err := newPeerstore()
+	require.NoError(t, err)
+	defer ps.Close()
+	all := bothTransports("172.31.5.11")
+	for i := range 60 {
+		all = append(all, bothTransports(fmt.Sprintf("172.17.%d.1", i))...)
+	}
+	ps.AddAddrs("peer", all, peerstore.ConnectedAddrTTL)
+	ps.UpdateAddrs("peer", peerstore.ConnectedAddrTTL, peerstore.TempAddrTTL)
+	require.Subset(t, ps.Addrs("peer"), all[:2])
 }

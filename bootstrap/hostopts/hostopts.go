@@ -1,0 +1,51 @@
+// Package hostopts holds the libp2p options that the host of a node and that of a subscription share. They let a host connect
+// although its clock is wrong or its network has long been down, and bound what it remembers about peers.
+package hostopts
+
+import (
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
+	webrtc "github.com/libp2p/go-libp2p/p2p/transport/webrtc"
+	"github.com/libp2p/go-libp2p/p2p/transport/websocket"
+	webtransport "github.com/libp2p/go-libp2p/p2p/transport/webtransport"
+	"github.com/multiformats/go-multiaddr"
+)
+
+// Config holds what differs between hosts. The zero value dials TCP and QUIC.
+type Config struct {
+	// TCP is the constructor of the TCP transport, as for libp2p.Transport. If it is nil, libp2p's own is used.
+	TCP any
+	// AvoidsTCP reports whether TCP is known to fail at the IP address of addr, so that QUIC goes first. It is called
+	// concurrently, and may be nil.
+	AvoidsTCP func(addr multiaddr.Multiaddr) bool
+	// DialsBrowserAddrs adds the transports of browsers, whose addresses are then dialled after the others.
+	DialsBrowserAddrs bool
+}
+
+// New returns the options for one host: its transports, security protocols, stream muxer, peerstore and order of dials. It also
+// turns off black hole detection, which after a long outage would block the dials that end it.
+func New(cfg Config) (libp2p.Option, error) {
+	if cfg.TCP == nil {
+		cfg.TCP = tcp.NewTCPTransport
+	}
+	secured, err := transports(cfg.TCP)
+	if err != nil {
+		return nil, err
+	}
+	known, err := newPeerstore()
+	if err != nil {
+		return nil, err
+	}
+	options := []libp2p.Option{
+		secured,
+		libp2p.Peerstore(known),
+		libp2p.SwarmOpts(swarm.WithDialRanker(cfg.rank)),
+		libp2p.UDPBlackHoleSuccessCounter(nil),
+		libp2p.IPv6BlackHoleSuccessCounter(nil),
+	}
+	if cfg.DialsBrowserAddrs {
+		options = append(options, libp2p.Transport(websocket.New), libp2p.Transport(webtransport.New), libp2p.Transport(webrtc.New))
+	}
+	return libp2p.ChainOptions(options...), nil
+}
