@@ -148,6 +148,7 @@ type target struct {
 	connected  bool
 	lost       time.Time         // when it became disconnected
 	failures   map[string]string // the reason for each multiaddr, with /p2p/
+	warned     [results]bool     // the causes that were logged since the last connection
 	retry      time.Time         // time of the next attempt; zero if none is scheduled
 	backingOff bool              // it is not dialled until then, because there are enough neighbours
 }
@@ -355,6 +356,7 @@ func (d *Dialer) awaitConnection(ctx context.Context, t *target, delay time.Dura
 func (d *Dialer) setConnected(t *target) {
 	t.mu.Lock()
 	t.connected, t.failures, t.retry = true, nil, time.Time{}
+	clear(t.warned[:])
 	t.mu.Unlock()
 	d.log.Info("bootstrap peer connected", "peer", t.peerID())
 }
@@ -383,8 +385,8 @@ func (d *Dialer) attempt(ctx context.Context, t *target) bool {
 		return true
 	}
 	t.mu.Lock()
-	news := !maps.Equal(t.failures, err.Failures)
-	t.failures = err.Failures
+	news := !t.warned[err.worst] // the texts vary, and so may the cause from one attempt to the next
+	t.failures, t.warned[err.worst] = err.Failures, true
 	t.mu.Unlock()
 	d.dials[err.worst].Add(1)
 	level := slog.LevelDebug

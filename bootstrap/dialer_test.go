@@ -392,3 +392,25 @@ func (n names) LookupTXT(ctx context.Context, name string) ([]string, error) {
 	}
 	return nil, &net.DNSError{Err: "no such host", Name: name, IsNotFound: true}
 }
+
+func TestDialerWarnsOnceAboutASilentPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sim := newSimNet(t)
+		_, id := newKey(t)
+		own, _ := newKey(t)
+		var logged strings.Builder
+		cfg := DefaultConfig()
+		cfg.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		cfg.Addrs = []peer.AddrInfo{{ID: id, Addrs: []ma.Multiaddr{
+			ma.StringCast("/ip4/1.0.0.2/udp/8000/quic-v1"), ma.StringCast("/ip4/1.0.0.3/udp/8000/quic-v1"),
+		}}}
+		d, err := New(sim.host(t, "1.0.0.1", own), cfg)
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		require.NoError(t, d.Run(ctx))
+
+		require.Greater(t, d.Counters().Timeout, uint64(10))
+		require.Equal(t, 1, strings.Count(logged.String(), "bootstrap peer can't be reached"), logged.String())
+	})
+}

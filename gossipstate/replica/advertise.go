@@ -36,6 +36,7 @@ func (r *Replica) advertiseAddrs(ctx context.Context) {
 		case e := <-sub.Out(): // the first event carries the current addresses
 			signed = e.(event.EvtLocalAddressesUpdated).SignedPeerRecord
 		}
+		failing := retry != nil
 		retry = nil
 		if signed == nil {
 			continue
@@ -45,7 +46,9 @@ func (r *Replica) advertiseAddrs(ctx context.Context) {
 			err = r.describe(ctx, Description{Addrs: addrs}, func(key string) bool { return key == holder.KeyAddrs })
 		}
 		if err != nil && ctx.Err() == nil {
-			r.log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", advertiseRetry)
+			if !failing {
+				r.log.Warn("cannot publish this node's addresses; will retry", "error", err, "every", advertiseRetry)
+			}
 			retry = time.After(advertiseRetry)
 		}
 	}

@@ -83,6 +83,7 @@ func (s *Service) maintain(ctx context.Context) error {
 	}
 	absent := absences{}
 	var asked time.Time
+	warned := map[peer.ID]bool{} // the absent members whose retirement has failed
 	for wait.Sleep(ctx, maintainEvery) {
 		if !s.Gate.List().Authority(self) {
 			clear(absent)
@@ -100,13 +101,16 @@ func (s *Service) maintain(ctx context.Context) error {
 			}
 			asked = time.Now()
 		}
+		maps.DeleteFunc(warned, func(id peer.ID, _ bool) bool { return absent[id].IsZero() })
 		for _, id := range due {
 			if _, missing := absent[id]; !missing {
 				continue
 			}
 			if err := s.retire(ctx, id); err != nil && ctx.Err() == nil {
-				s.Log.Warn("cannot retire an ephemeral member that has gone; will retry", "peer", id, "error", err)
-				absent[id] = time.Now()
+				if !warned[id] {
+					s.Log.Warn("cannot retire an ephemeral member that has gone; will retry", "peer", id, "error", err)
+				}
+				absent[id], warned[id] = time.Now(), true
 			}
 		}
 	}

@@ -40,38 +40,44 @@ func ReadPeers(dir string, log *slog.Logger) []discovery.Remembered {
 }
 
 // writePeers writes the peer cache. If there are no peers to write, it keeps the existing file.
-func writePeers(ctx context.Context, d *discovery.Discovery, dir string, log *slog.Logger) {
+func writePeers(ctx context.Context, d *discovery.Discovery, dir string) error {
 	if dir == "" {
-		return
+		return nil
 	}
 	remembered := d.Remembered(ctx)
 	if len(remembered) == 0 || ctx.Err() != nil {
-		return
+		return nil
 	}
 	peers := make([]bootstrap.Peer, len(remembered))
 	for i, r := range remembered {
 		peers[i] = bootstrap.Peer(r)
 	}
-	if err := bootstrap.WritePeers(filepath.Join(dir, PeersFile), peers); err != nil {
-		log.Warn("cannot write the peer cache; will retry", "error", err, "in", peersEvery)
-	}
+	return bootstrap.WritePeers(filepath.Join(dir, PeersFile), peers)
 }
 
 // Discovery runs d, and keeps the peer cache in dir unless that is "".
 func Discovery(d *discovery.Discovery, dir string, log *slog.Logger) feature.Feature {
+	failing := false // only the first failure of a series is logged
+	write := func(ctx context.Context) {
+		err := writePeers(ctx, d, dir)
+		if err != nil && !failing {
+			log.Warn("cannot write the peer cache; will retry", "error", err, "every", peersEvery)
+		}
+		failing = err != nil
+	}
 	save := func(ctx context.Context) error {
 		for wait := peersFirst; ; wait = peersEvery {
 			select {
 			case <-ctx.Done():
 				return nil
 			case <-time.After(wait):
-				writePeers(ctx, d, dir, log)
+				write(ctx)
 			}
 		}
 	}
 	return feature.Feature{
 		Run: func(ctx context.Context) error {
-			defer writePeers(context.Background(), d, dir, log) // the final list
+			defer write(context.Background()) // the final list
 			return feature.RunAll(ctx, d.Run, save)
 		},
 		Metrics: func(_ context.Context, m *feature.Metrics) { discoveryMetrics(m, d.Counters()) },
