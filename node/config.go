@@ -292,10 +292,10 @@ type StateConfig struct {
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
 	// about 3,500 nodes with little state. In a private network the default is 256 in profile wan too. The default is
-	// lowered to a quarter of a container's memory limit, but not below 16. When the budget is full, new owners are
+	// lowered to a quarter of the machine's or container's memory, but not below 16. When the budget is full, new owners are
 	// rejected, and an established owner evicts those that have been known for less than half as long, unless they have shared keys
 	// in a trusted network. In an open network, anyone who can connect can make the node use the whole budget.
-	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of a container's)"`
+	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of the machine's or container's)"`
 
 	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a
 	// guess. The history of a topic takes at most 4 MiB.

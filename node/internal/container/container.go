@@ -1,4 +1,4 @@
-// Package container derives the default of state.max_memory from the memory limit of the process's container.
+// Package container derives the default of state.max_memory from the memory of the machine, or of the process's container.
 package container
 
 import (
@@ -8,21 +8,27 @@ import (
 	"path"
 	"strconv"
 	"strings"
+
+	"github.com/pbnjay/memory"
 )
 
 const (
-	// stateShare is the part of a container's memory that state may take by default: a quarter. The rest is for the process itself, for
+	// stateShare is the part of that memory that state may take by default: a quarter. The rest is for the process itself, for
 	// garbage, and for the second copy of an owner's state that a join, an export or an import holds for a moment.
 	stateShare = 4
 	// leastDefaultMemory is the smallest default of state.max_memory, in MiB. It is the default of an open wan network.
 	leastDefaultMemory = 16
 )
 
-// Budget lowers a memory budget, in MiB, to what suits the container. Without a limit it returns budget.
-func Budget(budget int) int { return withinContainer(budget, containerMemory(os.DirFS("/"))) }
+// Budget lowers a memory budget, in MiB, to what suits the machine and the container.
+func Budget(budget int) int { return budgetFor(budget, os.DirFS("/"), memory.TotalMemory()) }
 
-// withinContainer lowers a budget in MiB to what suits a container of limit bytes.
-func withinContainer(budget int, limit int64) int {
+// budgetFor is Budget with the root of the file system, and the machine's memory in bytes, which is 0 if it is unknown.
+func budgetFor(budget int, root fs.FS, machine uint64) int {
+	limit := containerMemory(root)
+	if machine > 0 && machine < uint64(limit) {
+		limit = int64(machine)
+	}
 	return int(min(int64(budget), max(leastDefaultMemory, limit/stateShare>>20)))
 }
 

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"math"
 	"testing"
 	"testing/fstest"
 
@@ -29,7 +28,13 @@ func TestTheDefaultMemoryBudgetFollowsTheContainerLimit(t *testing.T) {
 		for name, text := range c.files {
 			root[name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		require.Equal(t, c.budget, withinContainer(256, containerMemory(root)), c.what)
+		require.Equal(t, c.budget, budgetFor(256, root, 8<<30), c.what)
 	}
-	require.Equal(t, 16, withinContainer(16, math.MaxInt64))
+}
+
+func TestTheDefaultMemoryBudgetFollowsTheMachine(t *testing.T) {
+	for machine, budget := range map[uint64]int{0: 256, 32 << 20: 16, 512 << 20: 128, 8 << 30: 256} {
+		require.Equal(t, budget, budgetFor(256, fstest.MapFS{}, machine), "%d bytes", machine)
+	}
+	require.Equal(t, 16, budgetFor(16, fstest.MapFS{}, 8<<30))
 }

@@ -166,6 +166,7 @@ func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 				return fmt.Errorf("encoding own peer record: %w", err)
 			}
 		}
+		failing := again != nil
 		again = nil
 		switch err := d.setAddrs(ctx, addrs); {
 		case err == nil:
@@ -173,7 +174,9 @@ func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 		case ctx.Err() != nil || errors.Is(err, replica.ErrStopped):
 			return feature.IgnoreShutdown(err)
 		default: // for example a full disk; the previous record stays in use
-			d.Log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", describeRetry)
+			if !failing {
+				d.Log.Warn("cannot publish this node's addresses; will retry", "error", err, "every", describeRetry)
+			}
 			again = time.After(describeRetry)
 		}
 	}
