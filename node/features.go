@@ -29,7 +29,7 @@ func (n *Node) makeFeatures() {
 		storage.Feature(n.replica, n.cfg.DataDir, n.damaged),
 		{Report: n.reportAccess, Ready: n.checkAdmitted},
 		n.admissionFeature(),
-		n.bootstrap.FirstSync(n.replica, len(n.cachedPeers), n.joinsByRendezvous()),
+		n.bootstrap.FirstSync(n.replica, n.syncSources()),
 		replication.Contact(n.replica, n.trusted()),
 		n.monitor.Feature(),
 		n.bootstrap.Feature(n.replica),

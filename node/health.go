@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/join"
 	"github.com/p2pnode/p2pnode/node/internal/storage"
@@ -46,7 +48,7 @@ const healthTimeout = 5 * time.Second
 // Readiness runs the checks that must pass before the node can serve others: it has published its own state, its store
 // accepts writes, it may sign with its identity, it is admitted, it has synced with a peer since it started, and it
 // lacks no topic entirely that other members hold. The sync is not required of
-// the first node of a network, which has no bootstrap peer other than itself. Being cut off later does not affect
+// a node that has no bootstrap peer other than itself, and reaches no member. Being cut off later does not affect
 // readiness. A voter must also have caught up with its group, and a node with a DNS or Consul listener must have the service
 // catalog. The node is ready if no Check fails.
 func (n *Node) Readiness(ctx context.Context) []Check {
@@ -87,6 +89,19 @@ func (n *Node) diagnose(ctx context.Context) ([]Check, []feature.Problem) {
 		return []Check{stoppedCheck(err)}, nil
 	}
 	return publicChecks(r.Checks...), r.Problems
+}
+
+func (n *Node) syncSources() join.Sources {
+	s := join.Sources{Remembered: len(n.cachedPeers), Rendezvous: n.joinsByRendezvous()}
+	if n.cfg.Network.MDNS {
+		s.Discovery = linkSync
+	}
+	s.HasMember = func() bool {
+		return slices.ContainsFunc(n.bare.Network().Peers(), func(p peer.ID) bool {
+			return n.gate.Admits(p) && addrs.IsNode(n.bare, p, n.cfg.Network.Name)
+		})
+	}
+	return s
 }
 
 // stoppedCheck is the only result when the replica does not respond.

@@ -31,6 +31,12 @@ func SupportsNetwork(h host.Host, p peer.ID, network string) bool {
 	})
 }
 
+// IsNode reports whether p has announced that it is a node of the named network. Unlike a follower, a node takes beats.
+func IsNode(h host.Host, p peer.ID, network string) bool {
+	id, _ := h.Peerstore().FirstSupportedProtocol(p, protocol.ID(ProtocolPrefix+network+"/beat/1.0.0")) // none if p is unknown
+	return id != ""
+}
+
 // PeersExceptReaders returns the connected peers on which a node may rely.
 func PeersExceptReaders(h host.Host) []peer.ID {
 	return slices.DeleteFunc(h.Network().Peers(), func(p peer.ID) bool {

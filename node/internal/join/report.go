@@ -29,16 +29,36 @@ func (b *Seeds) Feature(rep *replica.Replica) feature.Feature {
 	}}
 }
 
-// FirstSync reports whether the node has synced since it started with that many remembered peers. A node that joins by
-// rendezvous needs that sync even without bootstrap peers.
-func (b *Seeds) FirstSync(rep *replica.Replica, remembered int, rendezvous bool) feature.Feature {
+// Sources describes where a starting node may get the state besides its bootstrap peers.
+type Sources struct {
+	Remembered int           // peers from the cache or an invite
+	Rendezvous bool          // it looks for members in a DHT, and so needs a sync even without bootstrap peers
+	Discovery  time.Duration // how long it may take to find peers by mDNS; 0 without mDNS
+	HasMember  func() bool   // reports whether a member is connected
+}
+
+// fetchGap is how long a transfer may pause, as between two relayed connections, before the node counts as alone again. Guess.
+const fetchGap = 15 * time.Second
+
+// FirstSync reports whether the node has synced since it started. A node without bootstrap peers needs that sync only while it
+// has a member to fetch from, or may be about to find one.
+func (b *Seeds) FirstSync(rep *replica.Replica, from Sources) feature.Feature {
+	started := time.Now()
 	report := func(ctx context.Context, r *feature.Report) error {
-		synced, err := rep.Synced(ctx)
-		synced = synced && rep.Contacts()[0].State != replica.ContactSyncing
-		c := syncCheck(synced, b.State(), remembered)
-		if rendezvous && !synced && c.Status == feature.CheckOK {
+		fetched, err := rep.Synced(ctx)
+		members := rep.Contacts()[0]
+		c := syncCheck(fetched && members.State != replica.ContactSyncing, b.State(), from.Remembered)
+		heardLately := members.Last.After(started) && time.Since(members.Last) < fetchGap
+		switch {
+		case c.Status != feature.CheckOK, fetched && members.State != replica.ContactSyncing:
+		case from.Rendezvous:
 			c.Status, c.Detail = feature.CheckFail, "no sync with a peer yet; looking for members in the DHT"
 			c.Hint = "check that a member runs with --rendezvous, the same network name and the same authority"
+		case fetched, members.WasCurrent: // the first node of a network stays ready while others join it
+		case from.HasMember(), heardLately:
+			c.Status, c.Detail = feature.CheckFail, "still fetching the state from a member"
+		case time.Since(started) < from.Discovery:
+			c.Status, c.Detail = feature.CheckFail, "looking for members on the local network"
 		}
 		r.Add(c)
 		return err
