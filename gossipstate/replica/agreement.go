@@ -65,6 +65,7 @@ func (t *Topic) ask(ctx context.Context, member gossipstate.ID) Agreement {
 	a := Agreement{Peer: PeerOf(member), Err: answer.err}
 	if a.Err == nil {
 		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(answer.items), Owners: len(answer.items)}
+		a.Digest.Disputed = answer.disputes
 		a.Err = t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(answer.items) })
 	}
 	return a

@@ -130,7 +130,7 @@ func (d *digestRouter) askVia(ctx context.Context, via peer.ID, member gossipsta
 	defer d.asking.Release(1)
 	limited, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
-	a.items, a.err = d.request(limited, via, member, q)
+	a = answerOf(d.request(limited, via, member, q))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -147,31 +147,30 @@ func (d *digestRouter) askVia(ctx context.Context, via peer.ID, member gossipsta
 }
 
 // request is the initiator's side of a forward stream.
-func (d *digestRouter) request(ctx context.Context, via peer.ID, member gossipstate.ID, q digestQuery) ([]wire.Item, error) {
+func (d *digestRouter) request(ctx context.Context, via peer.ID, member gossipstate.ID, q digestQuery) (list wire.SyncItems, _ error) {
 	stream, err := d.r.host.NewStream(network.WithNoDial(network.WithAllowLimitedConn(ctx, syncService), syncService), via, d.r.forwardProtocol())
 	if err != nil {
-		return nil, err
+		return list, err
 	}
 	defer resetWith(ctx, stream)()
 	defer stream.Close()
 	s, err := session.Attach(stream, syncPeer{d.r, via})
 	if err != nil {
-		return nil, err
+		return list, err
 	}
 	defer s.Framer.Release()
 	s.Framer.Queue(member[:])
 	if err := s.Send(q.frame()); err != nil {
-		return nil, err
+		return list, err
 	}
 	f, err := s.Receive()
 	if err != nil {
-		return nil, err
+		return list, err
 	}
 	if f.Done {
-		return nil, errLacksTopic
+		return list, errLacksTopic
 	}
-	list, err := s.ReceiveItems(f, q.topic)
-	return list.Items, err
+	return s.ReceiveItems(f, q.topic)
 }
 
 // serve handles an inbound forward stream.
@@ -225,7 +224,7 @@ func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error
 	case a.err != nil:
 		return errRefused
 	default:
-		return s.SendItems(wire.SyncItems{Topic: q.topic, Items: a.items})
+		return s.SendItems(wire.SyncItems{Topic: q.topic, Items: a.items, Partial: a.disputes})
 	}
 }
 

@@ -55,8 +55,13 @@ func (q digestQuery) frame() *wire.SyncFrame {
 }
 
 type digestAnswer struct {
-	items []wire.Item // shared; must not be modified
-	err   error
+	items    []wire.Item // shared; must not be modified
+	disputes bool        // the member shows another write than these items hold
+	err      error
+}
+
+func answerOf(list wire.SyncItems, err error) digestAnswer {
+	return digestAnswer{items: list.Items, disputes: list.Partial, err: err}
 }
 
 // conclusive reports whether the member was reached.
@@ -253,7 +258,7 @@ func (b digestBatch) send(ctx context.Context, r *Replica, member gossipstate.ID
 		a := digestAnswer{err: failed}
 		if failed == nil {
 			if a.err = r.checkHolds(ctx, member, q.topic); a.err == nil {
-				a.items, a.err = s.Digests(q.frame())
+				a = answerOf(s.DigestList(q.frame()))
 			}
 			if !a.conclusive() {
 				failed = a.err

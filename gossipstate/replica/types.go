@@ -130,6 +130,9 @@ type Digest struct {
 	Keys        int // live keys, both shared (merged view) and owned
 	Tombstones  int
 	Bytes       int
+	// Disputed reports whether the replica still shows a write that has lost to an older one, while it asks its peers whether that
+	// one is obsolete. It then differs from other replicas with the same Fingerprint, for at most a minute.
+	Disputed bool
 }
 
 // Agreement is one member's response to a request for its digests.

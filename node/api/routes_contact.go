@@ -56,6 +56,17 @@ func contactWarning(t *replica.Topic) *Problem {
 	return &Problem{Level: p.Level, Code: p.Code, Detail: p.Detail, Hint: p.Hint}
 }
 
+// disputeWarning returns a warning if a holder may show other values than its digest implies, and otherwise nil.
+func disputeWarning(own replica.Digest, answers []replica.Agreement) *Problem {
+	if !own.Disputed && !slices.ContainsFunc(answers, func(a replica.Agreement) bool { return a.Digest.Disputed }) {
+		return nil
+	}
+	return &Problem{
+		Level: "warn", Code: node.CodeNotConverged, Hint: "that takes at most a minute",
+		Detail: "a member is still checking which of two writes on topic " + own.Topic + " counts",
+	}
+}
+
 // writeWarning returns the warning for a write to a topic on which the node is not current, and otherwise nil.
 func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 	p := contactWarning(s.fullTopic(topic))

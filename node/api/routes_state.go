@@ -452,6 +452,6 @@ func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreement
 		return nil, s.fail(err, "")
 	}
 	all := agreementsOf(own, answers, names)
-	all.Warning = contactWarning(s.fullTopic(in.Topic))
+	all.Warning = cmp.Or(contactWarning(s.fullTopic(in.Topic)), disputeWarning(own, answers))
 	return &output[Agreements]{all}, nil
 }

@@ -358,7 +358,7 @@ type Agreements struct {
 	Members []Agreement `json:"members,omitzero"` // the other live members, sorted by ID
 	Agree   int         `json:"agree,omitzero"`   // live members with the same digest, including this node
 	Of      int         `json:"of,omitzero"`
-	Warning *Problem    `json:"warning,omitempty"` // set if the node is not current, so that there may be other holders
+	Warning *Problem    `json:"warning,omitempty"` // set if the node is not current, so that there may be other holders, or if a holder disputes a write
 }
 
 // Range is a half-open range of nonces.

@@ -43,6 +43,16 @@ func (p pin) disputes(r gossipstate.Record) bool {
 	return idOf(r) == p.dispute.write
 }
 
+// Disputes reports whether a topic shows, for a dispute, another write than its copies alone would.
+func (e *Engine) Disputes(name string) bool {
+	for p := range e.topics[name].pins.active.all() {
+		if p.hasDispute() {
+			return true
+		}
+	}
+	return false
+}
+
 // beatsNewer reports whether r would replace shown although it was written earlier.
 func beatsNewer(r, shown gossipstate.Record) bool {
 	return shown.Entry != nil && isNewer(shown, r) && succeeds(r, shown)
