@@ -56,7 +56,7 @@ func (s *State) collect(p *Pending, forgetBefore uint64, rank int) {
 		for _, e := range oldest {
 			if !c.needed(e) {
 				p.remove(e)
-				p.droppedClock = max(p.droppedClock, s.merged.droppedClockWithout(s.cfg.Domain.Topic, e))
+				p.dropped.raise(s.merged.droppedWith(s.cfg.Domain.Topic, e))
 				continue
 			}
 			p.put(s.carried(p, *e), s.hasher)

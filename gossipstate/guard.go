@@ -50,7 +50,7 @@ func (s *State) Pin(key string, r Record) []Event {
 	before := s.Get(key)
 	s.merged.setPin(key, r)
 	if before.Entry != nil && r.Entry == nil {
-		s.merged.droppedClock = s.merged.droppedClockWithout(s.cfg.Domain.Topic, before.Entry)
+		s.merged.dropped.raise(s.merged.droppedWith(s.cfg.Domain.Topic, before.Entry))
 	}
 	return appendChange(nil, key, s.Visible(before), s.Visible(s.Get(key)))
 }

@@ -31,7 +31,7 @@ type merged struct {
 	contests  uint64   // see State.Contests
 	contested []string // the keys of the latest contests, in a ring of maxContested
 
-	droppedClock Clock // see State.DroppedClock
+	dropped droppedClocks
 
 	guard Guard // may be nil
 	pins  any   // see State.Pin; use pinsOf

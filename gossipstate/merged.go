@@ -94,7 +94,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		return events
 	}
 	if next == nil {
-		defer func() { m.droppedClock = m.droppedClockWithout(topic, &before.entry) }() // once it is known what takes its place
+		defer func() { m.dropped.raise(m.droppedWith(topic, &before.entry)) }() // once it is known what takes its place
 	}
 	var other *leaf
 	if shared {

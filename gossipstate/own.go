@@ -59,7 +59,7 @@ type Pending struct {
 	changed []Entry
 	removed []string
 
-	droppedClock Clock
+	dropped droppedClocks
 
 	superseded bool        // changed has entries that the same change has replaced or removed since
 	quota      wire.Limits // Self.Quota
@@ -115,7 +115,7 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 
 // begin starts a change of self's namespace, at the first version above both its own and above.
 func (s *State) begin(self Self, above Version) (*Pending, error) {
-	p := &Pending{held: s.owners[self.ID], droppedClock: s.DroppedClock()}
+	p := &Pending{held: s.owners[self.ID], dropped: s.merged.dropped}
 	p.quota = s.cfg.Domain.Limits()
 	if self.Quota != (wire.Limits{}) {
 		p.quota = wire.Limits{Entries: min(p.quota.Entries, self.Quota.Entries), Bytes: min(p.quota.Bytes, self.Quota.Bytes)}
@@ -205,7 +205,7 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 		highest = max(highest, winner.Entry.Clock)
 	}
 	if !s.Visible(winner).Live() && !m.Delete && keepsCounting(s.cfg.Domain.Topic, m.Key) {
-		highest = max(highest, s.DroppedClock())
+		highest = max(highest, s.createdAbove(m.Key))
 	}
 	e := Entry{
 		Key: m.Key, Value: m.Value, Version: version, ContentType: m.ContentType,
@@ -305,6 +305,6 @@ func (s *State) Install(p *Pending) Result {
 		swaps[i] = swap{p.held.leaf(key), p.next.tree.leaf(key)}
 	}
 	s.replace(p.held, p.next, swaps, &r)
-	s.RaiseDroppedClock(p.droppedClock)
+	s.merged.dropped.raise(p.dropped)
 	return r
 }

@@ -38,6 +38,9 @@ type SavedTopic struct {
 	Owned   int   // keys under "~/" of all nodes, without the reserved ones
 	Work    int   // keys under "work/" of all nodes
 	Missing error // why the backup may lack some or all of the topic; nil if it does not
+
+	// These are the topic's gossipstate.State.DroppedClock and DroppedOwnedClock; see Restoration.AddTopic.
+	DroppedClock, DroppedOwnedClock gossipstate.Clock
 }
 
 // Backup calls save with the state of every owner, first on "members", and then on each topic that a member is known to hold. It joins
@@ -62,12 +65,13 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 			if name != wire.Members {
 				topic.Missing = r.catchUp(ctx, name)
 			}
-			err = r.exportJoined(ctx, name, take)
+			err = r.exportJoined(ctx, &topic, take)
 		} else {
 			remote := &remoteTopic{r: r, name: name, state: gossipstate.New(gossipstate.DefaultConfig(r.domain(name)))}
 			if topic.Missing = remote.read(ctx); topic.Missing == nil || remote.partial {
 				err = remote.export(take)
 			}
+			topic.noteDropped(remote.state)
 		}
 		if err = cmp.Or(ctx.Err(), err); err != nil {
 			return nil, err
@@ -76,6 +80,10 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 		topics = append(topics, topic)
 	}
 	return topics[1:], nil
+}
+
+func (t *SavedTopic) noteDropped(s *gossipstate.State) {
+	t.DroppedClock, t.DroppedOwnedClock = s.DroppedClock(), s.DroppedOwnedClock()
 }
 
 // ownedKeys counts the values in s under "~/", without those of layers, and under "work/". Only keys with prefix count.
@@ -132,10 +140,13 @@ func (r *Replica) AbandonedTopics(ctx context.Context) (names []string, err erro
 
 // exportJoined calls take with the snapshots of one topic. They are all of the same moment, since a key may move from one owner to
 // another at any time.
-func (r *Replica) exportJoined(ctx context.Context, topic string, take func(*Snapshot) error) error {
+func (r *Replica) exportJoined(ctx context.Context, saved *SavedTopic, take func(*Snapshot) error) error {
 	var owners [][]wire.Update
-	joined := false
-	if err := r.do(ctx, func(t *loop) { owners, joined = allUpdates(t.topics[topic].State), r.hasTopic(topic) }); err != nil {
+	topic, joined := saved.Name, false
+	if err := r.do(ctx, func(t *loop) {
+		owners, joined = allUpdates(t.topics[topic].State), r.hasTopic(topic)
+		saved.noteDropped(t.topics[topic].State)
+	}); err != nil {
 		return err
 	}
 	if !joined {
@@ -264,6 +275,9 @@ func (c *remoteTopic) pull(ctx context.Context, s *session.Session, from wire.ID
 	if left := c.wants(items, from); len(left) > 0 {
 		return fmt.Errorf("the state of %s did not arrive", PeerOf(left[0].Owner))
 	}
+	shared, owned := s.TheirDroppedClocks(c.name)
+	c.state.RaiseDroppedClock(shared)
+	c.state.RaiseDroppedOwnedClock(owned)
 	if state := s.TheirContact(c.name); state != contact.Current && state != contact.Unknown {
 		return errRemoteBehind
 	}

@@ -110,3 +110,44 @@ func TestRestoreGivesWipedAuthorityItsListAndOwnKeys(t *testing.T) {
 		require.True(t, n.Contributes(PeerOf(members[0].self), "any"), "the member is admitted again")
 	})
 }
+
+func TestDeletedKeyDoesNotRepeatAVersionAfterARestore(t *testing.T) {
+	for _, evidence := range []string{"tombstone", "dropped clock", "dropped clock of another holder"} {
+		t.Run(evidence, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				old := c.start()
+				for range 5 {
+					old.set(t, "limit", "old")
+				}
+				old.set(t, "kept", "x")
+				if evidence == "tombstone" {
+					old.mustWrite(t, gossipstate.Mutation{Key: "limit", Delete: true})
+				} else {
+					old.deleteWithoutTrace(t, "limit")
+				}
+				saver := old
+				if evidence == "dropped clock of another holder" {
+					saver = c.start(withConfig(func(cfg *Config) { cfg.Topics = []string{"other"} }))
+					c.connect(saver, old)
+					c.settle()
+				}
+				all, topics := saver.backUp(t)
+
+				st := openStore(t, t.TempDir())
+				n := c.start(withStore(st))
+				rs := n.beginRestore(t, all, old)
+				if evidence != "tombstone" { // as in a backup of an earlier release
+					rs.AddTopic(topics[0])
+				}
+				_, err := rs.Keys(t.Context(), "main")
+				require.NoError(t, err)
+				record, err := st.Local("clock/main")
+				require.NoError(t, err)
+				require.Equal(t, []byte{6}, record, "it would survive a crash")
+				require.EqualValues(t, 7, n.set(t, "limit", "new").Value.Clock)
+				require.EqualValues(t, 2, n.set(t, "kept", "y").Value.Clock, "a restored key keeps its version")
+			})
+		})
+	}
+}

@@ -29,6 +29,7 @@ type Restoration struct {
 	own     *Snapshot      // of this node on members, if the backup is of the same network
 	foreign bool           // the backup is of another network
 	skipped map[string]int // owned keys of other nodes, by topic
+	saved   map[string]SavedTopic
 }
 
 // Restore begins the Restoration of a backup that was made in the named network, by a node configured with the given authorities.
@@ -42,7 +43,9 @@ func (r *Replica) Restore(network string, authorities []peer.ID, o AdoptOptions)
 		roots = append(roots, root)
 	}
 	b := backupOf(r.self, network, roots, o)
-	return &Restoration{r: r, backup: b, foreign: network != r.cfg.Network, skipped: map[string]int{}}, nil
+	return &Restoration{
+		r: r, backup: b, foreign: network != r.cfg.Network, skipped: map[string]int{}, saved: map[string]SavedTopic{},
+	}, nil
 }
 
 // Add reads one snapshot, of any topic. Error: ErrBackupTooLarge.
@@ -64,6 +67,10 @@ func (rs *Restoration) Add(s *Snapshot) error {
 	}
 	return nil
 }
+
+// AddTopic takes the dropped clocks of a topic, so that the keys which were deleted long before the backup do not repeat their
+// versions. Without it, only the backup's tombstones count.
+func (rs *Restoration) AddTopic(t SavedTopic) { rs.saved[t.Name] = t }
 
 // Ignores reports whether the saved network ignored the keys of s, because its owner was a read-only member. The snapshots
 // on "members" must have been added.
@@ -129,8 +136,20 @@ type RestoredKeys struct {
 // Keys writes the backup's keys on one topic as this node's own, in one commit. Except in a dry run, this node must have joined the
 // topic. Errors: *UnknownTopicError and those of Topic.Write.
 func (rs *Restoration) Keys(ctx context.Context, topic string) (keys RestoredKeys, err error) {
-	stopped := rs.r.do(ctx, func(t *loop) { keys, err = rs.write(t, topic, actorOf(ctx), time.Now()) })
-	return keys, errors.Join(stopped, rs.r.explainQuota(ctx, err))
+	stopped := rs.r.do(ctx, func(t *loop) {
+		now := time.Now()
+		if keys, err = rs.write(t, topic, actorOf(ctx), now); err != nil || rs.backup.DryRun {
+			return
+		}
+		target := rs.backup.target(t, topic, now)
+		rs.backup.RaiseDroppedClocks(target)
+		target.State.RaiseDroppedClock(rs.saved[topic].DroppedClock)
+		target.State.RaiseDroppedOwnedClock(rs.saved[topic].DroppedOwnedClock)
+	})
+	if err = errors.Join(stopped, rs.r.explainQuota(ctx, err)); err != nil || rs.backup.DryRun {
+		return keys, err
+	}
+	return keys, rs.r.flushStore(ctx) // for the dropped clocks
 }
 
 func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (RestoredKeys, error) {

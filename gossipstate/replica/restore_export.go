@@ -90,7 +90,10 @@ func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
 		return Adopted{}, err
 	}
 	stopped := a.r.do(ctx, func(t *loop) { adopted, err = a.commit(t, time.Now()) })
-	return adopted, errors.Join(stopped, a.r.explainQuota(ctx, err))
+	if err = errors.Join(stopped, a.r.explainQuota(ctx, err)); err != nil || a.backup.DryRun {
+		return adopted, err
+	}
+	return adopted, a.r.flushStore(ctx) // for the dropped clocks
 }
 
 func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
@@ -122,6 +125,9 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 			if t.commitGroup(t.topics[name], []*ownWrite{w}); w.err != nil {
 				return Adopted{}, fmt.Errorf("topic %s: %w", name, w.err)
 			}
+		}
+		if !a.backup.DryRun {
+			a.backup.RaiseDroppedClocks(a.backup.target(t, name, now))
 		}
 	}
 	return adopted, nil

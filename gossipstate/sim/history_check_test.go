@@ -98,6 +98,7 @@ type checker struct {
 	strict     bool                          // see history_strict_test.go
 	dropped    map[string][]droppedTombstone // by key
 	lastSigned map[ownKey]gossipstate.Record
+	topVersion wire.Clock  // the highest that any shared key has had
 	rare       []exception // see useRare
 
 	round      int           // how often the network has settled
@@ -152,6 +153,9 @@ func (c *checker) signed(p *process, pending *gossipstate.Pending) {
 		c.observe(pending.Changed())
 	}
 	c.noteDroppedTombstones(p, pending)
+	if c.strict {
+		c.checkVersionSteps(p, pending)
+	}
 }
 
 // record adds the write m, which n has signed as one of entries.

@@ -242,6 +242,17 @@ func (f *fleet) churn(n *node, count int) bool {
 	return true
 }
 
+// report writes an owned key many times, and deletes it.
+func (f *fleet) report(n *node, count int) bool {
+	if !acceptsKeys(n) {
+		return false
+	}
+	for i := range count + 1 {
+		_ = f.s.Write(n.index, gossipstate.Mutation{Key: "~/load", Delete: i == count}) // the quota or the disk may refuse it
+	}
+	return true
+}
+
 func (f *fleet) start(n *node) bool {
 	if n.proc != nil {
 		return false

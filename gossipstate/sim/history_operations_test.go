@@ -31,6 +31,10 @@ var operationKinds = []operationKind{
 		draw:  func(g *generator, _ *node, o *operation) { o.count = 1 + g.rng.IntN(20) },
 		apply: func(f *fleet, n *node, o operation) bool { return f.churn(n, o.count) },
 	},
+	{
+		name: "report", usage: "NODE COUNT",
+		apply: func(f *fleet, n *node, o operation) bool { return f.report(n, o.count) },
+	},
 	nodeOperation("power-cut", 6, (*fleet).powerCut),
 	nodeOperation("stop", 3, (*fleet).stop),
 	nodeOperation("start", 20, (*fleet).start),

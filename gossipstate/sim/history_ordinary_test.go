@@ -1,6 +1,6 @@
 package sim
 
-// This file generates histories with only ordinary faults: partitions, crashes, reboots, long absences and heavy deleting. No disk
+// This file generates histories with only ordinary faults: partitions, crashes, reboots, long absences and heavy deleting, also of owned keys. No disk
 // is lost and no access changes, so they run under the strict checks.
 
 import (
@@ -37,6 +37,9 @@ func runOrdinarySeed(seed uint64) historyResult {
 		for range 1 + rng.IntN(3) {
 			g.do(g.drawDenseWrite())
 			g.do(operation{name: "wait", duration: time.Millisecond << rng.IntN(12)})
+		}
+		if i%4 == 0 {
+			g.do(operation{name: "report", nodes: []int{g.machines[i/4%len(g.machines)].index}, count: 40})
 		}
 		g.dropTombstones()
 		if i == absenceAt {

@@ -13,6 +13,7 @@ import (
 const (
 	lowerVersionWins violationKind = "lower-version-wins"
 	versionRestarts  violationKind = "version-restarts"
+	versionJumps     violationKind = "version-jumps"
 	notOrdinary      violationKind = "excused-under-ordinary-faults"
 )
 
@@ -86,6 +87,18 @@ func (c *checker) checkCreated(w *write, seen reading) {
 	for _, earlier := range c.writes[w.key] {
 		if earlier != w && seen.held[earlier] && earlier.clock >= w.clock {
 			c.fail(versionRestarts, w.key, "%s follows %s", w, earlier)
+		}
+	}
+}
+
+// checkVersionSteps checks that only shared keys raise the versions of shared keys.
+func (c *checker) checkVersionSteps(p *process, pending *gossipstate.Pending) {
+	for _, e := range pending.Changed() {
+		if c.writes[e.Key] != nil && e.Clock > c.topVersion+1 {
+			c.fail(versionJumps, e.Key, "n%d writes version %d, but no shared key has had more than %d", p.node.index, e.Clock, c.topVersion)
+		}
+		if gossipstate.Shared(Main, e.Key) {
+			c.topVersion = max(c.topVersion, e.Clock)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -20,6 +21,7 @@ func TestVersionOfTheLastWrite(t *testing.T) {
 	}{
 		"nothing dropped":        {"nodes: 3; write n1 +a; write n1 -a; write n1 +b", 1},
 		"only a retirement":      {"nodes: 3; authority: true; write n1 +a; wait 3s; retire n1; wait 20s; write n0 +b", 1},
+		"an owned key dropped":   {"nodes: 3; report n1 50; churn n1 31; churn n1 31; wait 20s; write n2 +a", 3},
 		"created again":          {"nodes: 3;" + dropped + "write n1 +a", 5},
 		"overwritten":            {"nodes: 3;" + dropped + "write n1 +old", 2},
 		"alone after a crash":    {"nodes: 3; partition n1;" + dropped + "power-cut n1; start n1; wait 10s; write n1 +a", 5},
@@ -38,6 +40,18 @@ func TestVersionOfTheLastWrite(t *testing.T) {
 			require.Equal(t, c.want, writes[len(writes)-1].clock)
 		})
 	}
+}
+
+func TestOwnedKeyDoesNotRepeatAVersionOnANewDisk(t *testing.T) {
+	h := shortHistory(t, "nodes: 3; quota: 32; report n1 50; churn n1 31; churn n1 31; wait 20s; restore n1; wait 20s")
+	r := startRun(h.historySetup, nil)
+	for _, o := range h.operations {
+		r.do(o)
+	}
+	n := r.machines[1]
+	require.Nil(t, mainStateOf(n.proc).GetOwned(n.id, "~/load").Entry, "its tombstone is gone")
+	require.NoError(t, r.s.Write(n.index, gossipstate.Mutation{Key: "~/load"}))
+	require.Equal(t, wire.Clock(52), mainStateOf(n.proc).GetOwned(n.id, "~/load").Entry.Clock)
 }
 
 func TestStrictChecksExcuseOnlyALateWrite(t *testing.T) {

@@ -65,6 +65,8 @@ type SyncSummary struct {
 	Marks       uint64 // a checksum of the marks in the sender's report; 0 if it has none, and in the opening hello
 
 	DroppedClock Clock // the keys that the sender creates start above it
+	// DroppedOwnedClock applies in addition to the owned keys that it creates.
+	DroppedOwnedClock Clock
 }
 
 // SyncAsk requests the next Cells cells of the receiver's item set for one topic. If Cells is 0, it requests all item hashes.
@@ -181,7 +183,7 @@ func helloToPB(h *SyncHello) *pb.SyncHello {
 	for _, t := range h.Topics {
 		m.Topics = append(m.Topics, &pb.SyncSummary{
 			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
-			DroppedClock: uint64(t.DroppedClock),
+			DroppedClock: uint64(t.DroppedClock), DroppedOwnedClock: uint64(t.DroppedOwnedClock),
 		})
 	}
 	if g := h.Forgotten; g != nil {
@@ -324,7 +326,7 @@ func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
 		}
 		h.Topics[i] = SyncSummary{
 			Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
-			DroppedClock: Clock(t.DroppedClock),
+			DroppedClock: Clock(t.DroppedClock), DroppedOwnedClock: Clock(t.DroppedOwnedClock),
 		}
 	}
 	if g := m.Forgotten; g != nil {

@@ -47,6 +47,9 @@ type BackupTopic struct {
 	Keys  int    `json:"keys" doc:"shared keys"`
 	Owned int    `json:"owned" doc:"keys under ~/, which only their owners can restore"`
 	Work  int    `json:"work" doc:"keys under work/, which hold the jobs"`
+
+	DroppedVersion      Uint64 `json:"dropped_version,omitempty" doc:"the highest version of a deleted shared key that has left no tombstone"`
+	DroppedOwnedVersion Uint64 `json:"dropped_owned_version,omitempty" doc:"the same for keys under ~/"`
 }
 
 // BackupLog describes the total-order log and the fencing tokens in a backup.
@@ -137,7 +140,10 @@ func (s *Server) writeBackup(ctx context.Context, n *node.Node, out io.Writer) e
 			report.lacks(fmt.Sprintf("topic %s: %v", t.Name, t.Missing), "start a node that holds the topic, or make the backup on one that is current")
 		}
 		if t.Missing == nil || t.Keys+t.Owned+t.Work > 0 {
-			report.Topics = append(report.Topics, BackupTopic{t.Name, t.Keys, t.Owned, t.Work})
+			report.Topics = append(report.Topics, BackupTopic{
+				Name: t.Name, Keys: t.Keys, Owned: t.Owned, Work: t.Work,
+				DroppedVersion: Uint64(t.DroppedClock), DroppedOwnedVersion: Uint64(t.DroppedOwnedClock),
+			})
 		}
 	}
 	for _, part := range s.saveLog(ctx, n, hasVoters, report) {

@@ -182,6 +182,9 @@ func (r *restorer) apply(ctx context.Context) error {
 	}
 	for _, t := range r.file.report.Topics {
 		if r.options.selects(t.Name) {
+			r.state.AddTopic(replica.SavedTopic{
+				Name: t.Name, DroppedClock: gossipstate.Clock(t.DroppedVersion), DroppedOwnedClock: gossipstate.Clock(t.DroppedOwnedVersion),
+			})
 			if err := r.restoreTopic(ctx, t.Name); err != nil {
 				r.failed("topic "+t.Name, err)
 			}

@@ -138,7 +138,8 @@ func (h *Holder) summaries(l *Link, topics []string) []wire.SyncSummary {
 		if !slices.Contains(h.names, name) {
 			continue
 		}
-		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len()), DroppedClock: tt.State.DroppedClock()}
+		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
+		sum.DroppedClock, sum.DroppedOwnedClock = tt.State.DroppedClock(), tt.State.DroppedOwnedClock()
 		if l != nil {
 			sum.Marks = h.Life.MarksSum(name)
 			sum.Fingerprint = h.Sketch(l, tt).Fingerprint()
@@ -193,7 +194,18 @@ func (s *Sync) theirSummary(topic string) wire.SyncSummary {
 // takeDroppedClock follows the sync of a topic. Any earlier, this node could create a key that the peer already has, with a
 // version above the peer's.
 func (s *Sync) takeDroppedClock(topic string) {
-	s.h.Life.TakeDroppedClock(topic, s.peer, s.theirSummary(topic).DroppedClock)
+	shared, owned := s.TheirDroppedClocks(topic)
+	s.h.Life.TakeDroppedClocks(topic, s.peer, shared, owned)
+}
+
+// TheirDroppedClocks returns the dropped clocks of a topic in the peer's hello. It does not use the Holder.
+func (s *Sync) TheirDroppedClocks(topic string) (shared, owned wire.Clock) {
+	for _, sum := range s.theirs {
+		if sum.Topic == topic {
+			return sum.DroppedClock, sum.DroppedOwnedClock
+		}
+	}
+	return 0, 0
 }
 
 // Served records the regular end of an inbound session.
@@ -404,6 +416,9 @@ func (s *Sync) AnswerDigests(q *wire.SyncWants) (items []wire.Item, unstored boo
 	}
 	return items, false, nil
 }
+
+// Disputes reports whether this node may show other values than the peers that hold the same copies of a topic.
+func (s *Sync) Disputes(topic string) bool { return s.h.Life.Disputes(topic) }
 
 // rivals returns the items of the owners that beat an entry which writer has written at version from or later. It
 // returns none if from is 0.

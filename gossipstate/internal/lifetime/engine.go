@@ -113,10 +113,11 @@ type topic struct {
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
 
-	droppedClock  storedMaximum
-	droppedTime   storedMaximum // see NoteDroppedTime
-	nextForget    time.Time
-	newestDropped time.Time // when the newest tombstone was written that its owner has dropped
+	droppedClock      storedMaximum
+	droppedOwnedClock storedMaximum
+	droppedTime       storedMaximum // see NoteDroppedTime
+	nextForget        time.Time
+	newestDropped     time.Time // when the newest tombstone was written that its owner has dropped
 }
 
 // New returns an Engine without topics. Join and Load each topic, and then call Start.

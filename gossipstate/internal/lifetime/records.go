@@ -22,6 +22,7 @@ const (
 	receiptsRecord   = "received/"
 	droppedRecord    = "dropped/"
 	clockRecord      = "clock/"
+	ownedClockRecord = "owned-clock/"
 )
 
 type storedExtra struct {
@@ -47,9 +48,7 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	}
 	dropped, errDropped := read(droppedRecord + name)
 	t.droppedTime.value, _ = binary.Uvarint(dropped)
-	clock, errClock := read(clockRecord + name)
-	t.droppedClock.value, _ = binary.Uvarint(clock)
-	t.state.RaiseDroppedClock(wire.Clock(t.droppedClock.value))
+	errClock := t.loadDroppedClocks(read)
 	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
 	if e.cfg.Trusted {
 		t.noteLastWrites()
@@ -90,11 +89,16 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 		*changed = err != nil
 		return err
 	}
+	saveMaximum := func(record string, m *storedMaximum) error {
+		return save(record, &m.changed, func() ([]byte, error) { return m.encode(), nil })
+	}
 	var err error
 	for _, t := range e.sorted {
 		t.droppedClock.raise(uint64(t.state.DroppedClock()))
+		t.droppedOwnedClock.raise(uint64(t.state.DroppedOwnedClock()))
 		err = errors.Join(err,
-			save(clockRecord+t.name, &t.droppedClock.changed, func() ([]byte, error) { return t.droppedClock.encode(), nil }),
+			saveMaximum(clockRecord+t.name, &t.droppedClock),
+			saveMaximum(ownedClockRecord+t.name, &t.droppedOwnedClock),
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
 			t.savePins(write))
 		if t.receipts.changed {
@@ -175,7 +179,7 @@ func (t *topic) protect(key string) {
 func (e *Engine) Erase(name string) {
 	t := e.topics[name]
 	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
-	t.droppedTime.changed, t.droppedClock.changed = true, true
+	t.droppedTime.changed, t.droppedClock.changed, t.droppedOwnedClock.changed = true, true, true
 }
 
 // storedMaximum is a number that only rises, and has a record of its own.

@@ -154,6 +154,20 @@ type BackupStep struct {
 // Writes reports whether the step has a Mutation to commit.
 func (s BackupStep) Writes() bool { return s.Mutation.Key != "" }
 
+// RaiseDroppedClocks keeps the keys that the backup holds as deleted or expired from starting again at their former versions.
+// Call it after the commit of the Plan, which would otherwise give restored keys higher versions too.
+func (b *Backup) RaiseDroppedClocks(t BackupTarget) {
+	for key, k := range b.keys[t.Topic] {
+		switch e := k.winner.Entry; {
+		case Readable(e, t.Now), gossipstate.Internal(key):
+		case gossipstate.Shared(t.Topic, key):
+			t.State.RaiseDroppedClock(e.Clock)
+		default:
+			t.State.RaiseDroppedOwnedClock(e.Clock)
+		}
+	}
+}
+
 // Plan yields the decision about each key of a topic, sorted by key.
 func (b *Backup) Plan(t BackupTarget) iter.Seq[BackupStep] {
 	return func(yield func(BackupStep) bool) {

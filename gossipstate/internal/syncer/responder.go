@@ -154,8 +154,9 @@ func (m *responder) answerDigests(query *wire.SyncWants) error {
 	if err != nil {
 		return err
 	}
+	disputes := len(query.Wants) == 0 && m.sync.Disputes(m.topic)
 	answer := func(items []wire.Item) {
-		m.send(policy.ItemFrames(wire.SyncItems{Topic: m.topic, Items: items})...)
+		m.send(policy.ItemFrames(wire.SyncItems{Topic: m.topic, Items: items, Partial: disputes})...)
 		m.awaitRequest()
 	}
 	if !unstored && !m.storesFirst {

@@ -671,15 +671,16 @@ func (x *SyncForgotten) GetVersion() uint64 {
 }
 
 type SyncSummary struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	Owners        uint64                 `protobuf:"varint,2,opt,name=owners,proto3" json:"owners,omitempty"`
-	Fingerprint   uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`                      // only in the response
-	Contact       uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`                               // only in the response
-	Marks         uint64                 `protobuf:"fixed64,5,opt,name=marks,proto3" json:"marks,omitempty"`                                  // changes with the marks that a report would have; 0 if there are none
-	DroppedClock  uint64                 `protobuf:"varint,6,opt,name=dropped_clock,json=droppedClock,proto3" json:"dropped_clock,omitempty"` // a created key starts above it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Topic             []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Owners            uint64                 `protobuf:"varint,2,opt,name=owners,proto3" json:"owners,omitempty"`
+	Fingerprint       uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`                                       // only in the response
+	Contact           uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`                                                // only in the response
+	Marks             uint64                 `protobuf:"fixed64,5,opt,name=marks,proto3" json:"marks,omitempty"`                                                   // changes with the marks that a report would have; 0 if there are none
+	DroppedClock      uint64                 `protobuf:"varint,6,opt,name=dropped_clock,json=droppedClock,proto3" json:"dropped_clock,omitempty"`                  // a created key starts above it
+	DroppedOwnedClock uint64                 `protobuf:"varint,7,opt,name=dropped_owned_clock,json=droppedOwnedClock,proto3" json:"dropped_owned_clock,omitempty"` // a created owned key starts above it too
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *SyncSummary) Reset() {
@@ -750,6 +751,13 @@ func (x *SyncSummary) GetMarks() uint64 {
 func (x *SyncSummary) GetDroppedClock() uint64 {
 	if x != nil {
 		return x.DroppedClock
+	}
+	return 0
+}
+
+func (x *SyncSummary) GetDroppedOwnedClock() uint64 {
+	if x != nil {
+		return x.DroppedOwnedClock
 	}
 	return 0
 }
@@ -1817,14 +1825,15 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x06R\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xb2\x01\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xe2\x01\n" +
 	"\vSyncSummary\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x16\n" +
 	"\x06owners\x18\x02 \x01(\x04R\x06owners\x12 \n" +
 	"\vfingerprint\x18\x03 \x01(\x06R\vfingerprint\x12\x18\n" +
 	"\acontact\x18\x04 \x01(\rR\acontact\x12\x14\n" +
 	"\x05marks\x18\x05 \x01(\x06R\x05marks\x12#\n" +
-	"\rdropped_clock\x18\x06 \x01(\x04R\fdroppedClock\"5\n" +
+	"\rdropped_clock\x18\x06 \x01(\x04R\fdroppedClock\x12.\n" +
+	"\x13dropped_owned_clock\x18\a \x01(\x04R\x11droppedOwnedClock\"5\n" +
 	"\aSyncAsk\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x14\n" +
 	"\x05cells\x18\x02 \x01(\rR\x05cells\"!\n" +

@@ -603,6 +603,11 @@ func (m *SyncSummary) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.DroppedOwnedClock != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DroppedOwnedClock))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.DroppedClock != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DroppedClock))
 		i--
@@ -1820,6 +1825,9 @@ func (m *SyncSummary) SizeVT() (n int) {
 	}
 	if m.DroppedClock != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.DroppedClock))
+	}
+	if m.DroppedOwnedClock != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DroppedOwnedClock))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3822,6 +3830,25 @@ func (m *SyncSummary) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.DroppedClock |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DroppedOwnedClock", wireType)
+			}
+			m.DroppedOwnedClock = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DroppedOwnedClock |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

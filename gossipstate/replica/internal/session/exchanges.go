@@ -125,15 +125,20 @@ func (s *Session) AnswerLists(ctx context.Context) (theirs []wire.Want, err erro
 
 // Digests sends a digest query, and returns the items of the answer.
 func (s *Session) Digests(query *wire.SyncFrame) ([]wire.Item, error) {
+	list, err := s.DigestList(query)
+	return list.Items, err
+}
+
+// DigestList is like Digests, but returns the whole answer.
+func (s *Session) DigestList(query *wire.SyncFrame) (wire.SyncItems, error) {
 	if err := s.Send(query); err != nil {
-		return nil, err
+		return wire.SyncItems{}, err
 	}
 	f, err := s.Receive()
 	if err != nil {
-		return nil, err
+		return wire.SyncItems{}, err
 	}
-	list, err := s.ReceiveItems(f, query.Wants.Topic)
-	return list.Items, err
+	return s.ReceiveItems(f, query.Wants.Topic)
 }
 
 // SendItems sends a list in as many frames as it needs.
