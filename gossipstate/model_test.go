@@ -22,7 +22,8 @@ type slowState struct {
 	parts  map[ID]Digest       // the newest digest among the staged parts of each owner
 	seen   map[eventKey]string // what a reader knows who replays the events
 
-	dropped Clock // created keys start above it
+	dropped      Clock // created keys start above it
+	droppedOwned Clock // created owned keys start above it too
 }
 
 // slowCopy is an owner's state at one digest.
@@ -280,8 +281,12 @@ func (m *slowState) losers(owner ID, next slowCopy) (losers map[string]ID, maybe
 func (m *slowState) noteDropped(e Entry) {
 	winner := m.winner(e.Key)
 	continues := slowShared(e.Key) && winner.Live() && winner.Entry.Clock >= e.Clock
-	if !continues && !Internal(e.Key) {
+	switch {
+	case continues, Internal(e.Key):
+	case slowShared(e.Key):
 		m.dropped = max(m.dropped, e.Clock)
+	default:
+		m.droppedOwned = max(m.droppedOwned, e.Clock)
 	}
 }
 
@@ -346,6 +351,9 @@ func (m *slowState) requireWritten(t tester, owner ID, mutations []Mutation, p *
 			e.Value, e.ContentType, e.Expires = mutation.Value, mutation.ContentType, mutation.Expires
 			if !Internal(e.Key) && !m.hasValue(owner, want, e.Key) {
 				e.Clock = max(e.Clock, m.dropped+1)
+				if !slowShared(e.Key) {
+					e.Clock = max(e.Clock, m.droppedOwned+1)
+				}
 			}
 		}
 		want[mutation.Key] = e
