@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -45,4 +46,43 @@ func TestFinishedJobSurvivesRetirementWhileItsOnlyHolderReboots(t *testing.T) {
 		_, err := holder.topic(t).Get(ctx, nonce.Key{Job: id, Part: nonce.PartOutcome}.String(), "")
 		return err == nil
 	}, time.Minute, 20*time.Millisecond, "the holder becomes the keeper")
+}
+
+func TestSearchKeepsTheCellsOfARetiredWorkerButNotOfARevokedOne(t *testing.T) {
+	nodes := underFirst(t, 3, func(i int, cfg *Config, _ []string) { cfg.Work.Enabled, cfg.Work.Threads = i > 0, 1 })
+	submitter, retired, revoked, ctx := nodes[0], nodes[1], nodes[2], deadline(t)
+	pool, err := submitter.Work("")
+	require.NoError(t, err)
+	const cell = 1 << 17
+	id, err := pool.Submit(ctx, nonce.Job{
+		Kind: "sha256d", Payload: make([]byte, 76), Range: nonce.Range{End: 1 << 32}, Target: nonce.Target{31: 1}, Stop: nonce.All, Cell: cell,
+	})
+	require.NoError(t, err)
+	accepted := func(n *running) uint64 {
+		owner, _ := replica.OwnerOf(n.Info().ID)
+		parts, _ := pool.Contributions(ctx, id)
+		for _, part := range parts {
+			if part.Worker == nonce.ID(owner) {
+				return part.Accepted
+			}
+		}
+		return 0
+	}
+	require.Eventually(t, func() bool { return accepted(retired) > 0 && accepted(revoked) > 0 }, time.Minute, 20*time.Millisecond)
+	retired.stop()
+	revoked.stop()
+	want := accepted(retired)
+
+	submitter.editAccess(t, retired.Info().ID, func(a *gossipstate.Access, id gossipstate.ID) []gossipstate.Mutation {
+		edit, _ := a.Retire(a.Authorities()[0], id, "n1")
+		return edit
+	})
+	submitter.editAccess(t, revoked.Info().ID, func(a *gossipstate.Access, id gossipstate.ID) []gossipstate.Mutation {
+		edit, _ := a.Revoke(a.Authorities()[0], id)
+		return edit
+	})
+	require.Eventually(t, func() bool { return accepted(retired)+accepted(revoked) == 0 }, time.Minute, 20*time.Millisecond)
+	job, err := pool.Job(ctx, id)
+	require.NoError(t, err)
+	require.Equal(t, want*cell, job.Done)
 }

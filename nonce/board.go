@@ -429,11 +429,13 @@ func (j *job) tally() {
 			j.recount(r)
 		}
 	}
-	if j.shrunk { // another worker may hold what one took back
+	if j.shrunk || !j.saved.cells.Empty() { // another worker may hold what one took back
 		j.reported = RangeSet{}
 		for _, r := range j.workers {
 			j.reported = j.reported.Union(r.done)
 		}
+		j.onlySaved = j.cells.Numbers(j.saved.cells.Subtract(j.reported))
+		j.reported = j.reported.Union(j.saved.cells)
 	}
 	j.done, j.changed, j.shrunk = j.counted(), false, false
 }

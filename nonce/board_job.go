@@ -31,12 +31,15 @@ type job struct {
 	workers  map[ID]*record // nil if empty
 	changed  bool           // reported, done and claimed are out of date; see tally
 	shrunk   bool           // reported has cells that some worker took back
-	reported RangeSet       // union of the workers' done cells
+	reported RangeSet       // union of the workers' done cells and the saved ones
 	done     RangeSet       // the reported cells that count; see counted
 	claimed  uint64         // reported nonces, summed over workers: what is above the union was done twice
 	hits     int            // verified results, summed over workers
 	end      End            // the submitter's end record, if it is valid; see keep
 	outcome  outcome        // the outcome record that counts; see chooseOutcome
+
+	saved     savedProgress // of a search; see collectSaved
+	onlySaved uint64        // nonces that are saved, and that no present worker has reported
 
 	// Of an exec job:
 	round         uint64   // see Board.Round

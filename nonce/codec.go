@@ -82,6 +82,7 @@ type jobJSON struct {
 	Attached  bool    `json:"attached,omitempty"`
 	Note      string  `json:"note,omitempty"`
 	Repeat    bool    `json:"repeat_slow,omitempty"`
+	Saves     bool    `json:"saves_progress,omitempty"`
 }
 
 type leaseJSON struct {
@@ -149,6 +150,7 @@ func EncodeJob(j *Job) []byte {
 		Attached:  j.Attached,
 		Note:      j.Note,
 		Repeat:    j.RepeatSlow,
+		Saves:     j.SavesProgress,
 	})
 }
 
@@ -166,7 +168,7 @@ func DecodeJob(value []byte) (Job, error) {
 		return Job{}, refuse(Malformed, "payload is not hex")
 	}
 	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name, Attached: v.Attached, Note: v.Note}
-	j.Room, j.RepeatSlow = int(min(v.Room, MaxRoom)), v.Repeat
+	j.Room, j.RepeatSlow, j.SavesProgress = int(min(v.Room, MaxRoom)), v.Repeat, v.Saves
 	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
 	if j.Range, err = ParseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)

@@ -66,6 +66,8 @@ type Job struct {
 	// Room limits the results and failure reports of an exec job, in bytes up to MaxRoom. A worker pool sets it on submission. It is 0 if
 	// the submitter cannot read journals.
 	Room int
+	// SavesProgress says that the submitter of a search reads partial outcome records. A worker pool sets it on submission.
+	SavesProgress bool
 	// RepeatSlow lets idle workers of an exec job run the last cells again while a slow worker is still running them.
 	// Searches always do that.
 	RepeatSlow bool

@@ -14,10 +14,11 @@ import (
 // outcomePage is one key of an outcome record.
 type outcomePage struct {
 	head   outcomeHead // of page 0
-	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list
+	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list, or shares
 	runs   []Run
 	worker ID
 	input  []byte
+	shares []uint64
 	sum    pageSum
 	bytes  int
 	epoch  uint64
@@ -31,6 +32,8 @@ type outcome struct {
 	state State // Running if the record is partial
 	found []Result
 	body  []outcomePage // the pages after the head
+
+	shares []uint64 // of a partial record of a search; see checkPartialSearch
 
 	// Of an exec job; see readProgramPages.
 	outputs  []Result
@@ -76,7 +79,11 @@ func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Ti
 	if j.program() != nil {
 		return j.look(ID{}, workers, now).programOutcome(h)
 	}
-	return encodeOutcome(h, resultPages(p.Found))
+	pages := resultPages(p.Found)
+	if j.def.SavesProgress { // this record may replace a partial one
+		h.pages, h.sum = len(pages), sumOfPages(pages)
+	}
+	return encodeOutcome(h, pages)
 }
 
 // OutcomeStatus describes one owner's outcome record of a job.
@@ -105,6 +112,10 @@ func (b *Board) OutcomeStatus(id JobID, owner ID) (s OutcomeStatus) {
 		s.Pages, s.Bytes = max(s.Pages, n+1), s.Bytes+page.bytes
 	}
 	if r.outcome.state == 0 {
+		return s
+	}
+	if j.savesWith(&r.outcome) {
+		j.describeSaved(&r.outcome, &s)
 		return s
 	}
 	replacedByEnd := j.defined && j.closed() && len(j.end.Found) >= len(r.outcome.found)
@@ -160,6 +171,7 @@ func (b *Board) assembleOutcome(j *job, owner ID) error {
 	if !complete || ok && first.head.sum != (pageSum{}) && first.sum == r.outcome.id {
 		return nil
 	}
+	knownShares := r.outcome.shares
 	r.outcome = outcome{}
 	if !ok || !j.defined && !first.head.standalone() {
 		return nil
@@ -180,6 +192,11 @@ func (b *Board) assembleOutcome(j *job, owner ID) error {
 	}
 	if err := j.checkOutcome(&o); err != nil {
 		return err
+	}
+	if j.savesWith(&o) {
+		if err := j.checkPartialSearch(&o, knownShares); err != nil {
+			return err
+		}
 	}
 	r.outcome = o
 	return nil
@@ -236,8 +253,8 @@ func (j *job) checkOutcome(o *outcome) error {
 	switch total := j.def.Range.Len(); {
 	case o.done > total:
 		return refuse(OutsideJob, "outcome claims %d nonces, the job has %d", o.done, total)
-	case (o.partial || o.round > 0) && j.program() == nil:
-		return refuse(Malformed, "only an exec job has rounds and partial outcomes")
+	case o.round > 0 && j.program() == nil:
+		return refuse(Malformed, "only an exec job has rounds")
 	case o.partial:
 		o.state = Running
 	case j.def.Stop == First && len(o.found) > 0, j.def.Stop == All && o.done == total:
@@ -252,17 +269,21 @@ func (j *job) checkOutcome(o *outcome) error {
 	return j.holds("outcome", o.failed)
 }
 
-// accepts reports whether o may count. Only its submitter can end a job with shares, since the record has none.
+// accepts reports whether o may be the one record that counts. Only its submitter can end a job with shares, since the record has none.
 func (j *job) accepts(o *outcome) bool {
 	if !j.defined {
 		return o.standalone()
 	}
-	return o.state != 0 && (!j.shares() || o.owner == j.submitter) && (!o.partial || o.round == j.round)
+	if o.partial {
+		return j.program() != nil && o.round == j.round // those of a search count together; see collectSaved
+	}
+	return o.state != 0 && !j.needsProof(o.owner)
 }
 
 // chooseOutcome selects the record that counts. A job without a definition is shown as that record describes it.
 func (b *Board) chooseOutcome(j *job, now time.Time) {
 	j.chooseRound(now)
+	j.collectSaved()
 	before := j.outcome.id
 	j.outcome = outcome{}
 	for _, w := range j.ids() {

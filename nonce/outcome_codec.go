@@ -11,14 +11,14 @@ import (
 // maxOutcomePages bounds the keys of one outcome record. They hold MaxRoom and MaxList.
 const maxOutcomePages = 2048
 
-// outcomeHead is page 0 of an outcome record. The other pages hold results in the form of an End, or runs, or items.
+// outcomeHead is page 0 of an outcome record. The other pages hold results in the form of an End, or runs, or items, or shares.
 type outcomeHead struct {
 	done    uint64 // nonces searched
 	results uint64 // in the other pages
 	failed  RangeSet
 	waived  bool
 
-	// These are set in an exec job.
+	// These are set in an exec job and, except round, in a search that saves its progress.
 	cells   RangeSet // that are done; the runs in the other pages stand for those of a list
 	round   uint64
 	partial bool    // the job goes on
@@ -127,11 +127,14 @@ func decodeOutcomePage(value []byte) (page outcomePage, err error) {
 	var v struct {
 		outcomeRunsJSON
 		inputJSON
+		outcomeSharesJSON
 	}
 	switch err = decode(value, MaxValue, &v); {
 	case err != nil:
 	case len(v.Input) > 0:
 		page.input = v.Input
+	case v.Shares != "":
+		page.shares, err = decodeShares(v.Shares)
 	case len(v.Runs) == 0:
 		var e End
 		e, err = DecodeEnd(value)

@@ -103,5 +103,6 @@ func (b *Board) NeedsOutcome(id JobID, state State) bool {
 	if state == Failed && j.cells.Numbers(j.done) > j.outcome.done {
 		return true // the record lacks the cells of a worker that has returned
 	}
-	return state.Over() && j.outcome.state != state && (state == Failed || j.program() != nil && !j.closed())
+	replacesOtherRecords := j.program() != nil || !j.saved.cells.Empty() // journals, or partial records that older nodes ignore
+	return state.Over() && j.outcome.state != state && (state == Failed || replacesOtherRecords && !j.closed())
 }

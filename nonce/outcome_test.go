@@ -1,6 +1,7 @@
 package nonce
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,4 +48,47 @@ func TestOnlySubmitterRecordsOutcomeOfJobWithShares(t *testing.T) {
 	require.Equal(t, Running, x.progress().State)
 	x.say(9, Key{Part: PartOutcome}, []byte(`{"failed":"2"}`))
 	require.Equal(t, Failed, x.progress().State)
+}
+
+func TestPartialOutcomeOfAnotherNodeNeedsShares(t *testing.T) {
+	claimed := cells(0, 10)
+	savesProgress := func(j *Job) { j.SavesProgress = true }
+	publish := func(x *shareTable, owner byte, shares ...[]uint64) error {
+		var pages [][]byte
+		for _, page := range shares {
+			pages = append(pages, encode(outcomeSharesJSON{encodeShares(page)}))
+		}
+		var err error
+		for n, page := range encodeOutcome(outcomeHead{partial: true, cells: claimed, pages: len(pages), sum: sumOfPages(pages)}, pages) {
+			err = x.apply(owner, Key{Part: PartOutcome, Segment: n}, page)
+		}
+		return err
+	}
+	x := newShareTable(t, savesProgress)
+	valid := x.sharesOf(claimed)
+	var twoPerCell []uint64
+	for c := range claimed.Values() {
+		twoPerCell = append(twoPerCell, x.sharesOf(Single(c))[:2]...)
+	}
+	for name, shares := range map[string][][]uint64{
+		"none":            nil,
+		"a cell has none": {x.sharesOf(cells(0, 9))},
+		"too few in all":  {twoPerCell},
+		"repeated":        slices.Repeat([][]uint64{twoPerCell}, 8),
+		"no shares":       {slices.Collect(cells(0, 2000).Values())},
+	} {
+		x := newShareTable(t, savesProgress)
+		require.Error(t, publish(x, 1, shares...), name)
+		require.Zero(t, x.progress().Done, name)
+	}
+
+	require.NoError(t, publish(x, 1, valid[:50], valid[50:]))
+	require.EqualValues(t, 2000, x.progress().Done)
+	require.Zero(t, x.progress().Duplicates)
+	require.Zero(t, x.progress().Unconfirmed)
+
+	x = newShareTable(t, savesProgress)
+	require.NoError(t, publish(x, 9), "the submitter needs none")
+	require.EqualValues(t, 2000, x.progress().Done)
+	require.Error(t, publish(newShareTable(t), 1, valid), "a submitter of an older release would never see the job end")
 }

@@ -98,7 +98,7 @@ func (j *job) proofKind() Proof {
 	switch {
 	case !j.shares():
 		return ProofNone
-	case len(j.waiver()) > 0 || j.outcome.waived:
+	case len(j.waiver()) > 0 || j.outcome.waived || j.saved.waived:
 		return ProofWaived
 	}
 	return ProofShares
@@ -153,7 +153,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 		ID: id, Name: j.def.Name, Kind: j.def.Kind, Submitter: j.submitter, Range: j.def.Range, Target: j.def.Target,
 		Stop: j.def.Stop, Cell: j.def.Cell, Cells: j.cells.Count(), Submitted: j.def.Submitted,
 		State: j.verdict(v), Done: max(done, j.end.Done, j.outcome.done), Total: j.def.Range.Len(),
-		Duplicates: j.claimed - reported, Found: j.found(),
+		Duplicates: j.claimed + j.onlySaved - reported, Found: j.found(),
 		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
@@ -225,7 +225,7 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 // Results returns the number of verified results of job id: the sum over its workers, or the number in the end record if that is larger.
 func (b *Board) Results(id JobID) int {
 	if j := b.jobs[id]; j != nil {
-		return max(j.hits, len(j.end.Found), len(j.outcome.found))
+		return max(j.hits+len(j.saved.found), len(j.end.Found), len(j.outcome.found))
 	}
 	return 0
 }
@@ -249,7 +249,7 @@ func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 func (j *job) over() State {
 	j.tally()
 	switch {
-	case j.def.Stop == First && j.hits+len(j.end.Found) > 0:
+	case j.def.Stop == First && j.hits+len(j.end.Found)+len(j.saved.found) > 0:
 		return Done
 	case !j.closed() && !j.done.Covers(j.cells.run()):
 		if !j.outcome.ends() {
@@ -310,11 +310,9 @@ func (j *job) found() []Result {
 			all = append(all, r.verified...)
 		}
 		slices.SortFunc(all, func(a, b Result) int { return a.Worker.Compare(b.Worker) })
-		all = slices.Concat(j.outcome.found, all)
+		all = slices.Concat(j.outcome.found, j.saved.found, all)
 	}
-	all = append(all, j.end.Found...)
-	slices.SortStableFunc(all, func(a, b Result) int { return cmp.Compare(a.Nonce, b.Nonce) })
-	return slices.CompactFunc(all, func(a, b Result) bool { return a.Nonce == b.Nonce })
+	return uniqueResults(append(all, j.end.Found...))
 }
 
 // Said returns the records that worker has published for job id, from which a restarted worker resumes. ended reports whether it has

@@ -196,9 +196,14 @@ func (j *job) assess(r *record) shareTally {
 		st.tested, st.proved = st.tested.Union(s.Cells), st.proved.Union(s.proof.cells)
 		st.shares += uint64(len(s.proof.shares))
 	}
-	mean := j.cells.meanShares() * st.tested.Len()
-	st.disregarded = st.shares < mean && st.shares < leastShares(mean)
+	st.disregarded = j.tooFewShares(st.shares, st.tested)
 	return st
+}
+
+// tooFewShares reports whether an honest worker would have found more shares in cells.
+func (j *job) tooFewShares(shares uint64, cells RangeSet) bool {
+	mean := j.cells.meanShares() * cells.Len()
+	return shares < mean && shares < leastShares(mean)
 }
 
 // counted returns the reported cells that count as done.
@@ -215,8 +220,8 @@ func (j *job) counted() RangeSet {
 	return done
 }
 
-// confirmed returns the cells that have enough shares, or that two workers reported, at least one of them with a list of shares. Two
-// reports without one prove nothing, since identities are free.
+// confirmed returns the cells that are saved, that have enough shares, or that two workers reported, at least one of them with a list of
+// shares. Two reports without one prove nothing, since identities are free.
 func (j *job) confirmed() RangeSet {
 	var proved, tested, once, twice RangeSet
 	for _, r := range j.workers {
@@ -226,7 +231,7 @@ func (j *job) confirmed() RangeSet {
 			once, twice = once.Union(unproved), twice.Union(once.intersect(unproved))
 		}
 	}
-	return proved.Union(twice.intersect(tested))
+	return proved.Union(twice.intersect(tested)).Union(j.saved.cells)
 }
 
 // mayRepeat reports whether a report of cell by worker w would help the cell to count, when others have reported it already.

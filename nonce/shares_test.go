@@ -42,8 +42,11 @@ type shareTable struct {
 	verified int
 }
 
-func newShareTable(t testing.TB) *shareTable {
+func newShareTable(t testing.TB, change ...func(*Job)) *shareTable {
 	x := &shareTable{def: Job{Kind: "hash", Range: Range{End: 4000}, Target: Target{31: 1}, Cell: 200, Submitted: t0, Shares: true}}
+	for _, c := range change {
+		c(&x.def)
+	}
 	x.table = &table{t: t, b: NewBoard(NewKinds(hashKind{&x.verified})), now: t0, job: NewJobID(id(9), EncodeJob(&x.def))}
 	x.say(9, Key{Part: PartDefinition}, EncodeJob(&x.def))
 	return x

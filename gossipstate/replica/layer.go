@@ -109,6 +109,19 @@ func (t *Topic) FormerWork(ctx context.Context) (values []Value, err error) {
 	return values, err
 }
 
+// Revoked reports whether an authority has revoked p, and not just retired it.
+func (t *Topic) Revoked(ctx context.Context, p peer.ID) (revoked bool, err error) {
+	owner, err := OwnerOf(p)
+	if err != nil {
+		return false, err
+	}
+	err = t.read(ctx, func(tb *loop, _ *topicState) {
+		list := tb.view.Access()
+		revoked = list != nil && list.Distrusted(owner)
+	})
+	return revoked, err
+}
+
 // AnnouncementPrefix, followed by a name, is the key of an announcement on the topic members.
 const AnnouncementPrefix = "announce/"
 

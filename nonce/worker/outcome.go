@@ -1,6 +1,6 @@
 package worker
 
-// This file publishes outcome records, which keep a job finished when the keys that show it disappear with their owner.
+// This file publishes outcome records, which keep a job's progress or its end when the keys that show it disappear with their owner.
 //
 // Every node that sees such a key go makes a draft: a record that is only on its own board. It publishes the draft after a random delay,
 // unless another node was first. If several records are published, all but the one that counts are deleted again.
@@ -54,11 +54,11 @@ func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 	case !ofSubmitter && (l.isProgram(k.Job) || !defined) && status.Ended && !status.Counts:
 		return // another owner's record has all that goes
 	case submitter == l.cfg.Self:
-		l.draftOutcome(k.Job, false, draftDelay, now)
+		l.draftWithout(k.Job, c, draftDelay, now)
 	case l.cfg.Keep:
-		l.draftOutcome(k.Job, ofSubmitter, draftDelay+rand.N(draftSpread), now)
+		l.draftWithout(k.Job, c, draftDelay+rand.N(draftSpread), now)
 	case defined:
-		l.draftOutcome(k.Job, ofSubmitter, draftRetry, now) // the job must read the same until a keeper has its record
+		l.draftWithout(k.Job, c, draftRetry, now) // the job must read the same until a keeper has its record
 	}
 	if o := l.own[k.Job]; o != nil {
 		o.retired = c.Owner
@@ -80,18 +80,28 @@ func (l *loop) recordEnd(id nonce.JobID, state nonce.State, now time.Time) {
 		l.own[id].recordDue = now.Add(failureGrace)
 	case !now.Before(l.own[id].recordDue):
 		l.own[id].recordDue = now.Add(draftRetry)
-		l.draftOutcome(id, false, 0, now)
+		l.draftPages(id, l.board.Outcome(id, false, l.cfg.Workers(), now), 0, now)
 	}
 }
 
-// draftOutcome puts this node's record of a job on the board, if the job has ended or has results to preserve.
-func (l *loop) draftOutcome(id nonce.JobID, standalone bool, delay time.Duration, now time.Time) {
-	if pages := l.board.Outcome(id, standalone, l.cfg.Workers(), now); pages != nil {
-		l.draftPages(id, pages, delay, now)
+// draftWithout drafts the record that a job needs before c removes a key of a departed owner.
+func (l *loop) draftWithout(id nonce.JobID, c Change, delay time.Duration, now time.Time) {
+	workers := l.cfg.Workers()
+	pages, partial := l.board.PartialOutcome(id, l.cfg.Self, c.Owner, workers, now)
+	if c.Revoked && (partial || l.board.State(id, workers, now) == nonce.Running) {
+		return
 	}
+	if _, submitter, defined := l.board.Job(id); !partial {
+		pages = l.board.Outcome(id, defined && c.Owner == submitter, workers, now)
+	}
+	l.draftPages(id, pages, delay, now)
 }
 
+// draftPages puts this node's record of a job on the board, unless pages is nil.
 func (l *loop) draftPages(id nonce.JobID, pages [][]byte, delay time.Duration, now time.Time) {
+	if pages == nil {
+		return
+	}
 	o, before := l.ownOf(id), l.board.OutcomeStatus(id, l.cfg.Self)
 	if o.draft == nil {
 		o.published = before.Pages

@@ -22,15 +22,17 @@ func (n *network) retire(p *peer) {
 	settle(5 * time.Second)
 }
 
-// drop stops p and removes its keys, as a revocation does.
-func (n *network) drop(p *peer) {
+// drop stops p and removes its keys, as a retirement does.
+func (n *network) drop(p *peer) { n.remove(p, false) }
+
+func (n *network) remove(p *peer, revoked bool) {
 	p.kill()
 	n.setLive(p.cfg.Self, false)
 	for _, key := range n.keys(p.cfg.Self) {
 		n.mu.Lock()
 		delete(n.entries, entry{p.cfg.Self, key})
 		for w := range n.watchers {
-			w.send(Change{Owner: p.cfg.Self, Key: key, Deleted: true, Retired: true})
+			w.send(Change{Owner: p.cfg.Self, Key: key, Deleted: true, Retired: true, Revoked: revoked})
 		}
 		n.mu.Unlock()
 		synctest.Wait()
@@ -161,7 +163,7 @@ func TestSubmitterKeepsItsRecordBesideAnotherNodes(t *testing.T) {
 		other := n.start(t, 2, keeping, withProgram(nil))
 		id := await(t, submitter, submit(t, submitter, execJob(1))).ID
 		settle(2 * failureGrace)
-		other.calls <- call{fn: func(l *loop) { l.draftOutcome(id, true, 0, time.Now()) }}
+		other.calls <- call{fn: func(l *loop) { l.draftPages(id, l.board.Outcome(id, true, nil, time.Now()), 0, time.Now()) }}
 		settle(2 * supersededFor)
 		require.Contains(t, n.keys(other.cfg.Self), outcomeKey(id, 0).String())
 		require.Contains(t, n.keys(submitter.cfg.Self), outcomeKey(id, 0).String())

@@ -250,7 +250,8 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if _, isExec := kind.(nonce.ExecKind); job.Items != nil && !isExec {
+	_, isExec := kind.(nonce.ExecKind)
+	if job.Items != nil && !isExec {
 		return errors.New("only an exec job can have a list")
 	}
 	if err := job.Range.Validate(); err != nil && job.Items == nil {
@@ -270,7 +271,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil && job.Items == nil {
 		return err
 	}
-	job.Shares = nonce.Provable(kind, job, workers)
+	job.Shares, job.SavesProgress = nonce.Provable(kind, job, workers), !isExec
 	if job.Submitted.IsZero() {
 		job.Submitted = now
 	}

@@ -33,6 +33,7 @@ type Change struct {
 	Value   []byte // nil if Deleted is set
 	Deleted bool
 	Retired bool // with Deleted: the owner did not delete the key, but was forgotten or lost its membership
+	Revoked bool // with Retired: the owner is no longer trusted, so running jobs repeat its cells
 	Synced  bool // marks the end of the snapshot; no other field is set
 
 	Outdated bool // only for Pool.Restore: if the network lacks this saved key, it was removed on purpose

@@ -268,7 +268,9 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 				c.Synced = true
 			case e.Kind == replica.Put || e.Kind == replica.Deleted:
 				c, err = workChange(e.New)
-				c.Retired = c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess)
+				if err == nil && c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess) {
+					c, err = s.departure(ctx, e.New)
+				}
 			default:
 				continue
 			}
@@ -292,10 +294,24 @@ func (s *workState) replayRetired(ctx context.Context) ([]worker.Change, error) 
 		if err != nil {
 			return nil, err
 		}
-		puts = append(puts, c)
-		deletions = append(deletions, worker.Change{Owner: c.Owner, Key: c.Key, Deleted: true, Retired: true})
+		deletion, err := s.departure(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		puts, deletions = append(puts, c), append(deletions, deletion)
 	}
 	return append(puts, deletions...), nil
+}
+
+// departure returns the change with which v goes together with its owner.
+func (s *workState) departure(ctx context.Context, v replica.Value) (worker.Change, error) {
+	c, err := workChange(replica.Value{Owner: v.Owner, Key: v.Key, Deleted: true})
+	if err != nil {
+		return c, err
+	}
+	c.Retired = true
+	c.Revoked, err = s.topic.Revoked(ctx, v.Owner)
+	return c, err
 }
 
 func workChange(v replica.Value) (worker.Change, error) {

@@ -1,0 +1,158 @@
+package nonce
+
+// This file holds the partial outcome records of searches. They keep the cells and results of departed workers while the job goes on.
+// They have nothing of the remaining workers, whose cells must be searched again if they are revoked, so all of them count together.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// sharesPerPage keeps a page within MaxValue even if each share takes ten bytes, and a third more in base64.
+const sharesPerPage = 4096
+
+// savedProgress is the union of the partial records of a search.
+type savedProgress struct {
+	cells  RangeSet
+	found  []Result // sorted by nonce, without duplicates
+	waived bool
+}
+
+type outcomeSharesJSON struct {
+	Shares string `json:"shares"`
+}
+
+// PartialOutcome returns the pages of the record with which heir keeps what departed, whose keys are about to go, has contributed to a
+// search. They are nil if there is nothing to keep. applies is false if the job needs the record that Outcome returns instead.
+func (b *Board) PartialOutcome(id JobID, heir, departed ID, workers []Worker, now time.Time) (pages [][]byte, applies bool) {
+	j := b.jobs[id]
+	switch {
+	case j == nil, !j.defined, !j.def.SavesProgress, j.program() != nil:
+		return nil, false
+	case departed == j.submitter, j.closed(), j.outcome.ends():
+		return nil, false
+	case b.State(id, workers, now).Over() && !j.needsProof(heir):
+		return nil, false
+	}
+	r := j.workers[departed]
+	if r == nil || r.done.Empty() && len(r.verified) == 0 && !r.outcome.partial {
+		return nil, true
+	}
+	h := outcomeHead{partial: true, cells: j.saved.cells}
+	if !r.disregarded {
+		h.cells = h.cells.Union(r.done.intersect(j.done))
+	}
+	if submitter := j.workers[j.submitter]; submitter != nil && heir != j.submitter {
+		h.cells = h.cells.Subtract(submitter.outcome.cells) // those last as long as the job
+	}
+	found := uniqueResults(slices.Concat(j.saved.found, r.verified))
+	pages = resultPages(found)
+	if j.needsProof(heir) {
+		var shares []uint64
+		h.cells, shares = j.provable(h.cells, r)
+		for page := range slices.Chunk(shares, sharesPerPage) {
+			pages = append(pages, encode(outcomeSharesJSON{encodeShares(page)}))
+		}
+	} else {
+		h.waived = j.proofKind() == ProofWaived
+	}
+	h.done, h.results = j.cells.Numbers(h.cells), uint64(len(found))
+	h.pages, h.sum = len(pages), sumOfPages(pages)
+	return encodeOutcome(h, pages), true
+}
+
+// needsProof reports whether a record of owner counts only with the shares of its cells.
+func (j *job) needsProof(owner ID) bool { return j.shares() && owner != j.submitter }
+
+// provable returns those of cells that the departing worker with record r or a partial record has proved, and their shares.
+func (j *job) provable(cells RangeSet, r *record) (proved RangeSet, shares []uint64) {
+	proved = r.proved
+	for _, s := range r.segments {
+		shares = append(shares, s.proof.shares...)
+	}
+	for _, other := range j.workers {
+		if len(other.outcome.shares) > 0 {
+			proved, shares = proved.Union(other.outcome.cells), append(shares, other.outcome.shares...)
+		}
+	}
+	proved = proved.intersect(cells)
+	shares = slices.DeleteFunc(shares, func(n uint64) bool { return !proved.Contains(j.cells.index(n)) })
+	slices.Sort(shares)
+	return proved, slices.Compact(shares)
+}
+
+// checkPartialSearch verifies a partial record of a search. Its shares must pass the tests for those of a worker. The shares in known
+// are not hashed again.
+func (j *job) checkPartialSearch(o *outcome, known []uint64) error {
+	if !j.def.SavesProgress {
+		return refuse(Malformed, "the job does not allow partial outcomes")
+	}
+	if err := j.holds("outcome", o.cells); err != nil || !j.needsProof(o.owner) {
+		return err
+	}
+	s := segment{Segment: Segment{Cells: o.cells, HasShares: true}}
+	for _, page := range o.body {
+		if len(s.Shares) > 0 && len(page.shares) > 0 && page.shares[0] <= s.Shares[len(s.Shares)-1] {
+			return refuse(Malformed, "the shares of an outcome do not ascend")
+		}
+		s.Shares = append(s.Shares, page.shares...)
+	}
+	if err := j.prove(&s, known); err != nil {
+		return err
+	}
+	if !o.cells.Subtract(s.proof.cells).Empty() || j.tooFewShares(uint64(len(s.Shares)), o.cells) {
+		return refuse(FalseShare, "outcome has too few shares for its %d cells", o.cells.Len())
+	}
+	o.shares, o.waived = s.Shares, false
+	return nil
+}
+
+// collectSaved brings j.saved up to date with the partial records.
+func (j *job) collectSaved() {
+	var saved savedProgress
+	for _, w := range j.ids() {
+		if o := &j.workers[w].outcome; j.savesWith(o) {
+			saved.cells, saved.found = saved.cells.Union(o.cells), append(saved.found, o.found...)
+			saved.waived = saved.waived || o.waived
+		}
+	}
+	if !j.saved.cells.Empty() || !saved.cells.Empty() {
+		j.changed, j.shrunk = true, true
+	}
+	saved.found = uniqueResults(saved.found)
+	j.saved = saved
+}
+
+// savesWith reports whether o is a partial record of the defined search j.
+func (j *job) savesWith(o *outcome) bool { return j.defined && o.partial && j.program() == nil }
+
+// describeSaved completes the status of a partial record of a search.
+func (j *job) describeSaved(o *outcome, s *OutcomeStatus) {
+	switch {
+	case j.closed():
+		s.Superseded = len(j.end.Found) >= len(o.found)
+	case j.outcome.ends():
+		s.Superseded = len(j.outcome.found) >= len(o.found)
+	}
+	for _, r := range j.workers {
+		other := &r.outcome
+		if o.owner == j.submitter || other == o || !other.partial || !other.includes(o) {
+			continue
+		}
+		winsTie := other.owner == j.submitter || other.owner.Compare(o.owner) < 0
+		s.Matched, s.Superseded = true, s.Superseded || winsTie || !o.includes(other)
+	}
+	s.Recorded, s.Counts = true, !s.Superseded
+}
+
+// includes reports whether the partial record o preserves all that other does.
+func (o *outcome) includes(other *outcome) bool {
+	return other.cells.Subtract(o.cells).Empty() && len(o.found) >= len(other.found)
+}
+
+// uniqueResults sorts results by nonce, and keeps the first one of each nonce.
+func uniqueResults(results []Result) []Result {
+	slices.SortStableFunc(results, func(a, b Result) int { return cmp.Compare(a.Nonce, b.Nonce) })
+	return slices.CompactFunc(results, func(a, b Result) bool { return a.Nonce == b.Nonce })
+}
