@@ -17,7 +17,8 @@ import (
 )
 
 // subscriberEvents are what may happen to a subscription. Each leaves the subscribers of s running. The JavaScript client
-// cannot run in virtual time, so gossipstate/js/test/subscribers.test.js has its rows.
+// cannot run in virtual time, so gossipstate/js/test/subscribers.test.js has its rows. All nodes here share one wall
+// clock, so the rows for a wrong one are in gossipstate/replica/clock_test.go.
 var subscriberEvents = map[string]func(*testing.T, *simFeed){
 	"subscriber starts first": func(t *testing.T, s *simFeed) {
 		s.stopMembers(s.members...)

@@ -16,6 +16,7 @@ type guardedClock struct {
 	mu    sync.Mutex
 	start time.Time
 	guard *wallclock.Guard
+	ahead time.Duration // set only by tests, which share one wall clock
 }
 
 func newGuardedClock(cfg *Config) *guardedClock {
@@ -26,7 +27,7 @@ func newGuardedClock(cfg *Config) *guardedClock {
 
 func (c *guardedClock) read() wallclock.Reading {
 	now := time.Now()
-	return wallclock.Reading{Wall: now.Round(0), Uptime: now.Sub(c.start)}
+	return wallclock.Reading{Wall: now.Round(0).Add(c.ahead), Uptime: now.Sub(c.start)}
 }
 
 func (c *guardedClock) judge() wallclock.Verdict {
@@ -42,9 +43,17 @@ func (c *guardedClock) compare(members []liveness.Member, alone bool) {
 	c.guard.CompareWith(members, alone, c.read())
 }
 
+// follow takes in the time of the member that this reader or follower reads from.
+func (c *guardedClock) follow(member time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.guard.Follow(member, c.read())
+}
+
 // AgreedTime returns the time by which to decide that something has expired. That is this node's wall clock or, if it is
-// ahead by Config.MaxClockSkew or more, that of its neighbours. checked is false after the start until the clocks have
-// been compared, for at most a minute; delete nothing meanwhile. AgreedTime does not block.
+// ahead by Config.MaxClockSkew or more, that of its neighbours. A reader takes its member's time if they differ by
+// that much. checked is false after the start until the clocks have been compared, for at most a minute; delete nothing
+// meanwhile. AgreedTime does not block.
 func (r *Replica) AgreedTime() (now time.Time, checked bool) {
 	v := r.clock.judge()
 	return v.Agreed, !v.Unchecked

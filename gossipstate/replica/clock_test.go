@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,4 +31,49 @@ func TestSteppedClockDeletesNothingUntilNeighboursConfirmIt(t *testing.T) {
 		require.Equal(t, []string{"adopted", "own"}, n.listKeys(t, own))
 		within(t, 20*time.Second, "the keys expire", func() bool { return len(n.listKeys(t, own)) == 0 })
 	})
+}
+
+func (n *node) setClockAhead(ahead time.Duration) {
+	n.clock.mu.Lock()
+	defer n.clock.mu.Unlock()
+	n.clock.ahead = ahead
+}
+
+// requireExpiryOnTime checks that subscriber shows a key of writer while it lives, and hides it without a tombstone.
+func requireExpiryOnTime(t *testing.T, writer, subscriber *node, ahead time.Duration) {
+	const ttl = 3 * time.Minute
+	writer.setFor(t, "quote", "3", ttl)
+	subscriber.setClockAhead(ahead)
+	subscriber.reach(writer)
+	subscriber.comesToBe(ContactCurrent)
+	require.Equal(t, "3", subscriber.get(t, "quote"))
+	writer.crash()
+	time.Sleep(ttl - time.Minute)
+	require.Equal(t, "3", subscriber.get(t, "quote"))
+	within(t, 3*time.Minute, "the key expires", func() bool { return subscriber.get(t, "quote") == "" })
+}
+
+func TestSubscribersTakeTheTimeFromTheirMember(t *testing.T) {
+	for _, ahead := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
+		t.Run(fmt.Sprint("open/follower/", ahead), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				requireExpiryOnTime(t, c.start(), c.start(asFollower()), ahead)
+			})
+		})
+		t.Run(fmt.Sprint("private/follower/", ahead), func(t *testing.T) {
+			onFeed(t, 0, func(t *testing.T, f *feedNet) {
+				follower := f.start(asFollower(), underAuthorities(f.authority.key))
+				f.authority.grant(t, follower)
+				requireExpiryOnTime(t, f.authority, follower, ahead)
+			})
+		})
+		for kind, options := range map[string][]nodeOption{"node": nil, "follower": {asFollower()}} {
+			t.Run(fmt.Sprint("feed/", kind, "/", ahead), func(t *testing.T) {
+				onFeed(t, 0, func(t *testing.T, f *feedNet) {
+					requireExpiryOnTime(t, f.authority, f.start(append(options, underAuthorities(f.authority.key))...), ahead)
+				})
+			})
+		}
+	}
 }

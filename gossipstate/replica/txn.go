@@ -128,7 +128,7 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 		mutations, err = t.holder.FitQuota(tt.Topic, mutations, now)
 	}
 	if err == nil && !x.DryRun && len(mutations) > 0 {
-		_, err = t.holder.Commit(tt.Topic, mutations, now)
+		err = t.holder.Write(tt.Topic, mutations, now)
 	}
 	own, _, _ := tt.State.Digest(tt.Self)
 	x.result.Version = own.Version

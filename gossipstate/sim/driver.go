@@ -166,6 +166,8 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, _ time.
 	d.p.clock.CompareWith(neighbours, alone, d.readClock())
 }
 
+func (d driver) FollowTime(member time.Time) { d.p.clock.Follow(member, d.readClock()) }
+
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 	p := d.p
 	p.s.after(0, p, func() {

@@ -48,6 +48,7 @@ type SyncHello struct {
 	Topics    []SyncSummary
 	Forgotten *Forgotten // set if the sender once knew the receiver and has forgotten it
 	Paced     bool       // the sender acknowledges what it reads, and takes compressed updates
+	Time      uint64     // in a member's response to a reader or follower: the network's time in Unix ms; 0 if unknown
 }
 
 // Forgotten identifies the receiver's digest on "members" that the sender of a hello held when it forgot the receiver.
@@ -179,7 +180,7 @@ func syncFrameToPB(f *SyncFrame) *pb.SyncFrame {
 }
 
 func helloToPB(h *SyncHello) *pb.SyncHello {
-	m := &pb.SyncHello{Paced: h.Paced, Salt: h.Salt[:]}
+	m := &pb.SyncHello{Paced: h.Paced, Time: h.Time, Salt: h.Salt[:]}
 	for _, t := range h.Topics {
 		m.Topics = append(m.Topics, &pb.SyncSummary{
 			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
@@ -312,7 +313,7 @@ func countSet(set ...bool) int {
 }
 
 func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
-	h := &SyncHello{Paced: m.Paced, Topics: make([]SyncSummary, len(m.Topics))}
+	h := &SyncHello{Paced: m.Paced, Time: m.Time, Topics: make([]SyncSummary, len(m.Topics))}
 	if err := fill(h.Salt[:], m.Salt, "salt"); err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 func (h *Holder) Transitions(all []liveness.Transition) {
 	for i := range all {
 		h.membership++
-		h.noteGone(all[i].Owner, all[i].At)
+		h.noteGone(all[i].Owner)
 		h.Disk.Transition(&all[i])
 		h.driver.Transition(&all[i])
 	}

@@ -67,6 +67,8 @@ type Driver interface {
 	// ContactDecided reports a new decision, and the neighbours at that time. alone is whether there will be no clock to
 	// compare this node's with.
 	ContactDecided(neighbours []liveness.Member, alone bool, now time.Time)
+	// FollowTime reports the time of the member from which this reader or follower has just received a hello.
+	FollowTime(member time.Time)
 
 	// Publish has this node's unpublished changes on a topic sent.
 	Publish(tt *Topic)

@@ -71,6 +71,7 @@ func (h *Holder) savePublicLists() {
 // BeginFeed makes s a reader's session with a member that has sent the given hello.
 func (s *Sync) BeginFeed(theirs *wire.SyncHello) {
 	s.ours, s.theirs, s.snapshots = theirs.Topics, theirs.Topics, map[policy.Key]bool{}
+	s.theirTime = theirs.Time
 }
 
 // FeedWants returns the requests for those of a member's copies that this node lacks and would accept.
@@ -127,6 +128,9 @@ func (s *Sync) UsePublicLists() []string {
 	if h.MayRead() && h.access.public.TakeChange() {
 		h.setReads(true)
 		h.reloadAccess(h.env.Now())
+	}
+	if h.access.list.Member(s.peer) {
+		h.followTime(s.theirTime)
 	}
 	return slices.DeleteFunc(slices.Clone(h.names[1:]), func(name string) bool {
 		_, _, offered := s.Owners(name)

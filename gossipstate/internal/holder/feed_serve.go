@@ -58,6 +58,7 @@ func (h *Holder) servedState(topic string) *gossipstate.State {
 func (h *Holder) AnswerReader(f *wire.SyncFrame, now time.Time) ([]*wire.SyncFrame, error) {
 	return feed.Member{
 		State: h.servedState,
+		Time:  h.timeForReaders(),
 		Summary: func(topic string) wire.SyncSummary {
 			return wire.SyncSummary{Marks: h.Life.MarksSum(topic), Contact: uint32(h.reportedContact(topic, wire.ID{}))}
 		},

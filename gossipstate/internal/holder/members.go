@@ -129,10 +129,10 @@ func (v *View) Established(owner gossipstate.ID) bool {
 }
 
 // noteGone records on each topic whether member can still remove its own entries there.
-func (h *Holder) noteGone(member gossipstate.ID, now time.Time) {
+func (h *Holder) noteGone(member gossipstate.ID) {
 	for _, tt := range h.all {
 		if tt.Name != wire.Members && tt.Phase != TopicLeft {
-			tt.State.SetGone(member, h.GoneFrom(member, tt.Name), h.env.Wall(now))
+			tt.State.SetGone(member, h.GoneFrom(member, tt.Name), h.env.Clock().Agreed)
 		}
 	}
 }

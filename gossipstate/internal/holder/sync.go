@@ -36,6 +36,7 @@ type Sync struct {
 	views  map[string]*reconcile.View // by topic; only the responder has them
 
 	snapshots map[policy.Key]bool // the copies that a reader must fetch whole; nil unless this is a feed stream
+	theirTime uint64              // from the hello of a feed stream
 
 	parts  []byte           // of the report that is arriving
 	report *lifetime.Report // the latest complete one
@@ -97,13 +98,18 @@ func (s *Sync) AnswerHello(theirs *wire.SyncHello) (*wire.SyncHello, error) {
 		s.noteTopics(h.names[1:])
 	}
 	s.ours, s.views = h.summaries(s.link, topics), map[string]*reconcile.View{}
-	return &wire.SyncHello{Salt: s.link.Salt, Topics: s.ours, Forgotten: h.Life.ForgottenNotice(s.peer, now)}, nil
+	ours := &wire.SyncHello{Salt: s.link.Salt, Topics: s.ours, Forgotten: h.Life.ForgottenNotice(s.peer, now)}
+	if !h.IsMember(s.peer) { // members compare clocks by their beats
+		ours.Time = h.timeForReaders()
+	}
+	return ours, nil
 }
 
 // TakeHello processes the responder's hello.
 func (s *Sync) TakeHello(theirs *wire.SyncHello) {
 	s.takeSalt(theirs) // without a key, only the requests that need a sketch fail
 	s.noteTopics(s.asked)
+	s.h.followTime(theirs.Time)
 	if label := s.h.Life.ToldForgotten(theirs.Forgotten, s.h.env.Now()); label != "" {
 		s.h.count(countForget, label)
 	}

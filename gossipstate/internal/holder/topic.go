@@ -142,7 +142,7 @@ func (h *Holder) JoinTopic(tt *Topic, now time.Time) error {
 		return err
 	}
 	for _, m := range h.Live.Members(now) {
-		h.noteGone(m.Owner, now)
+		h.noteGone(m.Owner)
 	}
 	h.reloadAccess(now)
 	h.hideExpired(now)

@@ -93,7 +93,7 @@ func (v *View) Refusal(tt *Topic, u *wire.Update, a Arrival, now time.Time) stri
 func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	u := v.Update()
 	owner := u.Digest.Owner
-	if tt.Name != wire.Members && !h.cfg.Follower {
+	if tt.Name != wire.Members && !h.follows() {
 		tt.State.SetOwnerTime(owner, h.timeOf(owner, h.env.Clock(), now)) // what arrives long expired is never shown
 	}
 	result, err := h.applyToState(tt, v, a.From, now)
@@ -168,14 +168,14 @@ func (h *Holder) Write(tt *Topic, mutations []gossipstate.Mutation, now time.Tim
 	if tt.Own().MayEvict(h.Quota(tt), mutations) {
 		mutations, _ = h.FitQuota(tt, mutations, now) // the commit reports the error
 	}
-	_, err := h.Commit(tt, mutations, now)
+	_, err := h.Commit(tt, h.correctExpiries(mutations, now), now)
 	return err
 }
 
 // WriteTogether commits the mutations of several writes at once. If valid is false, it has done nothing, and each write
 // needs a commit of its own to get its error.
 func (h *Holder) WriteTogether(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (valid bool, err error) {
-	pending, err := h.prepare(tt, mutations, h.Life.ForgetBefore(now), now)
+	pending, err := h.prepare(tt, h.correctExpiries(mutations, now), h.Life.ForgetBefore(now), now)
 	if err != nil {
 		return false, nil
 	}
@@ -334,7 +334,7 @@ func (h *Holder) membersChanged(d *gossipstate.Digest, a Arrival, now time.Time)
 		return
 	}
 	h.Transitions(transitions)
-	h.noteGone(d.Owner, now) // its topics may have changed
+	h.noteGone(d.Owner) // its topics may have changed
 	h.noteHolder(d.Owner)
 }
 

@@ -1,4 +1,5 @@
-// Package wallclock decides how far a node may trust its wall clock when it deletes something.
+// Package wallclock decides how far a node may trust its wall clock when it deletes something, or sets an
+// expiry.
 //
 // The package is pure. The caller passes readings of the wall clock together with those of a monotonic one.
 package wallclock
@@ -29,8 +30,11 @@ type Verdict struct {
 	Unchecked bool      // it has not been compared since the start, so even Agreed may be wrong
 	Skewed    bool      // it differs from the other members' clocks by the limit or more
 	Own       time.Time // what it shows
-	Agreed    time.Time // a time that both it and the other members' clocks have reached
+	Agreed    time.Time // a time that both it and the other members' clocks have reached; see also Guard.Follow
+	Likely    time.Time // the neighbours' time if several of them outvote it, and otherwise Agreed
 	Steady    time.Time // it has run without a step since it showed this time
+
+	Corrections Corrections // since Steady
 }
 
 // Suspect reports whether the clock is wrong or may be.
@@ -48,6 +52,10 @@ type Guard struct {
 	offset     time.Duration // ahead of the other members
 	offsetEnds time.Duration // the uptime at which offset is discarded
 	settled    time.Duration // the uptime from which comparisons count
+	outvoted   bool          // offset is from several neighbours, and the clock has not been stepped since
+
+	corrections Corrections
+	memberStart time.Time // what the followed member's clock showed at uptime 0; zero if none is followed
 }
 
 // DefaultLimit is the offset from which a clock counts as skewed, unless the node sets another.
@@ -63,13 +71,17 @@ func New(limit, checkWithin time.Duration, start time.Time) *Guard {
 	return &Guard{limit: limit, checkWithin: checkWithin, last: Reading{Wall: start}, steady: start}
 }
 
-// Compared records by how much the clock is ahead of the neighbours' clocks.
-func (g *Guard) Compared(offset time.Duration, now Reading) {
-	g.alone = false
+// Compared records by how much the clock is ahead of the clocks of the given number of neighbours.
+func (g *Guard) Compared(offset time.Duration, neighbours int, now Reading) {
+	g.alone, g.memberStart = false, time.Time{}
 	if g.advance(now); now.Uptime >= g.settled {
-		g.checked, g.offset, g.offsetEnds = true, offset, now.Uptime+skewLasts
+		g.checked, g.offset, g.offsetEnds, g.outvoted = true, offset, now.Uptime+skewLasts, neighbours > 1
 	}
 }
+
+// Follow records a member's time, for a node that has no neighbours. Until the next comparison, Agreed is that time
+// whenever the wall clock differs from it by the limit or more, in either direction.
+func (g *Guard) Follow(member time.Time, now Reading) { g.memberStart = member.Add(-now.Uptime) }
 
 // Alone records that there is no other member to wait for. Steps are then accepted, but a known skew remains.
 func (g *Guard) Alone() { g.checked, g.alone = true, true }
@@ -85,6 +97,7 @@ func (g *Guard) advance(now Reading) {
 		return
 	}
 	g.steady, g.settled = now.Wall, now.Uptime+settleAfter
+	g.corrections, g.outvoted = nil, false
 	g.offset, g.offsetEnds = g.offset+step, now.Uptime+skewLasts
 	if g.alone {
 		g.offset = 0
@@ -98,7 +111,27 @@ func (g *Guard) Judge(now Reading) Verdict {
 	if g.offset.Abs() >= g.limit {
 		v.Skewed, v.Agreed = true, now.Wall.Add(-max(0, g.offset))
 	}
+	if member := g.memberStart.Add(now.Uptime); !g.memberStart.IsZero() && member.Sub(now.Wall).Abs() >= g.limit {
+		v.Agreed = member
+	}
+	if v.Likely = v.Agreed; v.Skewed && g.outvoted {
+		v.Likely = now.Wall.Add(-g.offset)
+	}
+	g.corrections = g.corrections.with(g.correction(), now.Wall, g.limit)
+	v.Corrections = g.corrections
 	return v
+}
+
+// correction returns what to add to an expiry that was computed from the wall clock. One neighbour, or a step that no
+// neighbour has judged yet, does not show which clock is wrong. The later one then counts, so that no key expires early.
+func (g *Guard) correction() time.Duration {
+	switch {
+	case g.offset.Abs() < g.limit:
+		return 0
+	case g.outvoted:
+		return -g.offset
+	}
+	return max(0, -g.offset)
 }
 
 // CompareWith takes in the clocks of the live neighbours among members. alone is whether there will be none.
@@ -110,7 +143,7 @@ func (g *Guard) CompareWith(members []liveness.Member, alone bool, now Reading) 
 		}
 	}
 	if len(offsets) > 0 {
-		g.Compared(Median(offsets), now)
+		g.Compared(Median(offsets), len(offsets), now)
 	} else if alone {
 		g.Alone()
 	}

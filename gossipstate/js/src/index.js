@@ -6,6 +6,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
+import { Clock } from './clock.js'
 import { Contact } from './contact.js'
 import { WrongNetworkError } from './identify.js'
 import { InviteError, parseInvite, parseLink } from './invite.js'
@@ -157,6 +158,7 @@ function firstSyncLimit(peers, timeout) {
 export class Follower {
   #view
   #contact
+  #clock = new Clock()
   #stop = new AbortController()
   #stopped
   #synced = false
@@ -204,6 +206,7 @@ export class Follower {
       byLink: Boolean(link),
       contact: this.#contact,
       onProgress: () => { progressAt = performance.now() },
+      onTime: (time) => this.#clock.follow(time),
       onChange: () => this.#refresh(),
       discover: options.discover ?? true,
       onSync: (error) => {
@@ -347,7 +350,7 @@ export class Follower {
   }
 
   #refresh() {
-    const changes = this.#view.refresh(Date.now())
+    const changes = this.#view.refresh(Date.now(), this.#clock.now())
     for (const listener of this.#listeners) listener(changes)
   }
 

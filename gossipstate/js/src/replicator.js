@@ -29,6 +29,7 @@ import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
  * @property {number} interval
  * @property {import('./invite.js').Invite} [invite]
  * @property {boolean} byLink Whether the settings come from a link, so that the client expects no grant.
+ * @property {(time: number) => void} onTime Called with the time in each hello.
  * @property {() => void} onProgress Called while a sync receives data.
  * @property {() => void} onChange Called when the states may have changed.
  * @property {import('./contact.js').Contact} contact Receives the outcome of each sync.
@@ -374,9 +375,9 @@ export class Replicator {
    * @param {AbortSignal} signal
    */
   async #fetch(connection, results, signal) {
-    const { network, topic, invite, onProgress } = this.#settings, view = this.#view
+    const { network, topic, invite, onProgress, onTime } = this.#settings, view = this.#view
     const reviewed = view.needsReview(connection.remotePeer.publicKey?.raw) ? topic : undefined
-    const options = { signal, onProgress, reviewed }
+    const options = { signal, onProgress, onTime, reviewed }
     if (!invite && (view.mayRead || (view.access.authorities.size > 0 && !this.#answered.has(connection)))) {
       const topics = view.mayRead ? [this.#lists, ...this.#topics.slice(1)] : [this.#lists]
       const onGreeting = (/** @type {import('./feed.js').Greeting} */ { peers }) => {

@@ -172,10 +172,11 @@ class Session extends Frames {
  * @param {object} options
  * @param {AbortSignal} options.signal
  * @param {() => void} options.onProgress Called while data arrives.
+ * @param {(time: number) => void} options.onTime Called with the time in the node's hello.
  * @param {string} [options.reviewed] The topic on which to request a report.
  * @param {(greeting: import('./feed.js').Greeting) => void} [options.onGreeting] Selects the feed stream.
  */
-export async function sync(connection, network, topics, results, { signal, onProgress, reviewed, onGreeting }) {
+export async function sync(connection, network, topics, results, { signal, onProgress, onTime, reviewed, onGreeting }) {
   const protocol = `/p2pnode/${network}/${onGreeting ? 'feed' : 'sync'}/1.0.0`
   const stream = await connection.newStream(protocol, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
   const abort = () => stream.abort(new Error('the sync was stopped'))
@@ -193,6 +194,7 @@ export async function sync(connection, network, topics, results, { signal, onPro
     }
     const { hello } = await session.receive()
     wellFormed(hello, 'expected a hello')
+    onTime(Number(hello.time))
     if (hello.paced) session.pace()
     for (const topic of topics) {
       const theirs = hello.topics.find((/** @type {any} */ t) => text(t.topic) === topic.name)

@@ -73,6 +73,7 @@ export class View {
   /** @type {Map<string, { since: number, until: number }>} the keys that wait for a successor; until is for older nodes */
   #pinned = new Map()
   #syncedFrom = -Infinity
+  #networkTime = 0
   /** @type {Report | undefined} of that sync */
   #report
   /** @type {Map<string, bigint>} when each key with an expiring winner must be resolved again, at the earliest */
@@ -152,8 +153,10 @@ export class View {
    * Brings the view up to date with the states, and returns what has changed.
    *
    * @param {number} now Unix time in ms
+   * @param {number} [networkTime] decides what has expired
    */
-  refresh(now) {
+  refresh(now, networkTime = now) {
+    this.#networkTime = networkTime
     const { members, state } = this, lists = this.mayRead ? this.lists : members
     if (members.changed.size > 0) this.#departed = undefined
     if (this.#authorities.length > 0 && [...lists.changed.values()].some((keys) => [...keys].some((key) => key.startsWith('access/')))) {
@@ -171,7 +174,7 @@ export class View {
     }
     this.#syncedFrom = -Infinity
     const due = []
-    for (const [key, expires] of this.#expiring) if (expires <= now) due.push(key)
+    for (const [key, expires] of this.#expiring) if (expires <= networkTime) due.push(key)
     for (const key of due) {
       const holders = [...(state.holders.get(key) ?? [])]
       this.#expiring.delete(key)
@@ -215,8 +218,8 @@ export class View {
     if (!this.state.holders.has(key)) this.#expiring.delete(key)
     if (winner?.entry.expires) {
       if (winner.entry.expires < (this.#expiring.get(key) ?? Infinity)) this.#expiring.set(key, winner.entry.expires)
-      const overdue = this.mayRead && winner.entry.expires <= now - READER_EXPIRY_LAG
-      if (overdue || (winner.entry.expires <= now && this.hasDeparted(winner.owner))) winner = undefined
+      const overdue = this.mayRead && winner.entry.expires <= this.#networkTime - READER_EXPIRY_LAG
+      if (overdue || (winner.entry.expires <= this.#networkTime && this.hasDeparted(winner.owner))) winner = undefined
     }
     if (winner && (old?.owner !== winner.owner || compareBytes(old.entry.hash, winner.entry.hash) !== 0)) {
       const item = new Item(winner.entry, this.#peerId(winner.owner))
@@ -238,7 +241,7 @@ export class View {
   #pin(shown, writes, now) {
     if (!shown || succeeds(writes.at(0), shown)) return false
     const { access } = this, { owner, author, entry: { key, tombstone, expires } } = shown
-    if (expires && expires <= now) return false
+    if (expires && expires <= this.#networkTime) return false
     if (tombstone && !hidesOlder(shown, writes)) return false
     if (!tombstone && !(access.honors(owner, key) && access.honors(author, key))) return false
     const awaitsAdoption = !access.isMember(owner) || !access.mayWrite(owner, key)

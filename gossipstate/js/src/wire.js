@@ -61,6 +61,7 @@ schemas.hello = {
   }, 64],
   3: ['forgotten', { 1: ['generation', 'fixed64'], 2: ['version', 'uint64'] }],
   4: ['paced', 'bool'],
+  5: ['time', 'uint64'],
 }
 schemas.item = { 1: ['owner', 'bytes'], 2: ['generation', 'fixed64'], 3: ['version', 'uint64'], 4: ['root', 'bytes'] }
 schemas.cursor = {

@@ -68,6 +68,22 @@ async function slowLink(defer, port) {
   return Object.assign(link, { port: server.address().port })
 }
 
+const HOUR = 3_600_000
+
+/** Returns the event of a client whose clock is wrong. */
+function withClockAhead(ms) {
+  return async ({ entry }, subscribe, requireGossip, defer) => {
+    const now = Date.now
+    defer(() => { Date.now = now })
+    Date.now = () => now() + ms
+    await entry.set('quote?ttl=10m', '3')
+    const client = await subscribe()
+    await requireGossip(client)
+    assert.equal(client.state.get('quote')?.text(), '3')
+    return [client]
+  }
+}
+
 /** Each event returns the clients that must get later writes. */
 const events = {
   async 'the client starts first'({ members }, subscribe) {
@@ -119,6 +135,8 @@ const events = {
     assert.ok(link.backlog < 200_000, `${link.backlog} of 300,000 bytes have waited at once`)
     return [client]
   },
+  'its clock is hours fast': withClockAhead(2 * HOUR),
+  'its clock is hours slow': withClockAhead(-2 * HOUR),
   async 'its member stops for good'({ members, entry }, subscribe, requireGossip) {
     const client = await subscribe()
     await requireGossip(client)

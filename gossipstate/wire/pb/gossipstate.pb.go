@@ -555,6 +555,7 @@ type SyncHello struct {
 	Topics        []*SyncSummary         `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
 	Forgotten     *SyncForgotten         `protobuf:"bytes,3,opt,name=forgotten,proto3" json:"forgotten,omitempty"` // only in the response
 	Paced         bool                   `protobuf:"varint,4,opt,name=paced,proto3" json:"paced,omitempty"`        // if both hellos have it, acknowledgements and compressed updates follow
+	Time          uint64                 `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`          // only in the response: the network's time in unix ms, for readers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +616,13 @@ func (x *SyncHello) GetPaced() bool {
 		return x.Paced
 	}
 	return false
+}
+
+func (x *SyncHello) GetTime() uint64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
 }
 
 // SyncForgotten tells the receiver that the sender has forgotten it as an owner, and at which digest.
@@ -1815,12 +1823,13 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x03ask\x18\x06 \x01(\v2\x1f.p2pnode.gossipstate.v1.SyncAskR\x03ask\x127\n" +
 	"\x05cells\x18\a \x01(\v2!.p2pnode.gossipstate.v1.SyncCellsR\x05cells\x12:\n" +
 	"\x06hashes\x18\b \x01(\v2\".p2pnode.gossipstate.v1.SyncHashesR\x06hashes\x12:\n" +
-	"\x06review\x18\t \x01(\v2\".p2pnode.gossipstate.v1.SyncReviewR\x06review\"\xb7\x01\n" +
+	"\x06review\x18\t \x01(\v2\".p2pnode.gossipstate.v1.SyncReviewR\x06review\"\xcb\x01\n" +
 	"\tSyncHello\x12\x12\n" +
 	"\x04salt\x18\x01 \x01(\fR\x04salt\x12;\n" +
 	"\x06topics\x18\x02 \x03(\v2#.p2pnode.gossipstate.v1.SyncSummaryR\x06topics\x12C\n" +
 	"\tforgotten\x18\x03 \x01(\v2%.p2pnode.gossipstate.v1.SyncForgottenR\tforgotten\x12\x14\n" +
-	"\x05paced\x18\x04 \x01(\bR\x05paced\"I\n" +
+	"\x05paced\x18\x04 \x01(\bR\x05paced\x12\x12\n" +
+	"\x04time\x18\x05 \x01(\x04R\x04time\"I\n" +
 	"\rSyncForgotten\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x06R\n" +

@@ -24,6 +24,8 @@ type Member struct {
 	// Summary and Report return what the hello and a review say about a served topic.
 	Summary func(topic string) wire.SyncSummary
 	Report  func(topic string) []*wire.SyncFrame
+	// Time is as in wire.SyncHello.
+	Time uint64
 }
 
 // Answer returns the frames that answer one request of a reader.
@@ -47,7 +49,7 @@ func (m Member) Answer(f *wire.SyncFrame) ([]*wire.SyncFrame, error) {
 }
 
 func (m Member) hello(theirs *wire.SyncHello) *wire.SyncHello {
-	hello := &wire.SyncHello{Paced: theirs.Paced}
+	hello := &wire.SyncHello{Paced: theirs.Paced, Time: m.Time}
 	for _, asked := range theirs.Topics {
 		if state := m.State(asked.Topic); state != nil {
 			sum := m.Summary(asked.Topic)
