@@ -196,7 +196,8 @@ func TestAddressesForBrowsersFollowAOneToOneNAT(t *testing.T) {
 		"/ip4/10.0.0.5/tcp/4747", "/ip4/10.0.0.5/tcp/4748/ws", "/ip4/10.0.0.5/udp/4747/webrtc-direct",
 		"/ip4/127.0.0.1/tcp/4749/ws", "/ip6/fd00::5/tcp/4750/ws",
 	})
-	const outside, ws, webRTC = "/ip4/11.0.0.1/tcp/4747", "/ip4/11.0.0.1/tcp/4748/ws", "/ip4/11.0.0.1/udp/4747/webrtc-direct"
+	const outside = "/ip4/11.0.0.1/tcp/4747"
+	const ws, webRTC = "/ip4/11.0.0.1/tcp/4748/ws", "/ip4/11.0.0.1/udp/4747/webrtc-direct"
 	for name, c := range map[string]struct{ advertised, want []string }{
 		"the same port":     {[]string{outside}, []string{ws, webRTC}},
 		"another port":      {[]string{"/ip4/11.0.0.1/tcp/14747"}, nil},

@@ -261,7 +261,8 @@ var explanations = [...]Explanation{
 	{CodeLinkExpires, 0, 0,
 		"a link's only addresses for browsers are WebTransport ones, which change every two weeks: " +
 			"also listen on /webrtc-direct or /wss"},
-	{CodeLinkUnusable, 0, 0, "readers cannot use any address in a link: do what the warning says, and print a new link"},
+	{CodeLinkUnusable, 0, 0,
+		"readers cannot use any address in a link: do what the warning says, and print a new link"},
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on a configured address: the address does not belong to this machine, or permission was denied"},
 	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
 	{CodeMemberAlive, ExitConflict, 409, "a live member cannot be forgotten because it would rejoin immediately: stop it first, or revoke it"},
@@ -301,7 +302,8 @@ var explanations = [...]Explanation{
 	{CodeQuotaNearlyFull, 0, 0, "this node has used 80% of its quota on a topic, and writes fail at the limit: delete keys, write on other nodes or topics, or upgrade the members that the hint names"},
 	{CodeReadOnlyNotEnforced, ExitConflict, 409, "some members run a release before 0.4, which treats a read-only member as an ordinary one: upgrade or retire them"},
 	{CodeReadersRefused, 0, 0,
-		"a limit has refused readers of a published topic: raise network.max_readers, or serve the topic from more members"},
+		"a limit has refused readers of a published topic: " +
+			"raise network.max_readers, or serve the topic from more members"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay has reached a limit, in total or for one IP address: use another relay, or raise the limit (network.max_peers on a p2pnode)"},
 	{CodeRelayUnusable, ExitCheck, 0, "a relay is unreachable, refuses this node, or has no address that peers can dial: check network.static_relays, or give the relay its outside address with --announce-add"},

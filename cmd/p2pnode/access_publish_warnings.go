@@ -56,7 +56,9 @@ func (a *app) warnIfNotHeld(ctx context.Context, node *api.Client, topic string)
 	if slices.Contains(held, topic) {
 		return false
 	}
-	a.warn(fmt.Sprintf("no running member holds topic %s, so readers get nothing; members hold %s", topic, strings.Join(held, ", ")),
-		fmt.Sprintf("run 'p2pnode topics join %s' on a member, or undo this with 'p2pnode access unpublish %[1]s'", topic))
+	a.warn(fmt.Sprintf("no running member holds topic %s, so readers get nothing; members hold %s",
+		topic, strings.Join(held, ", ")),
+		fmt.Sprintf("run 'p2pnode topics join %s' on a member, or undo this with 'p2pnode access unpublish %[1]s'",
+			topic))
 	return true
 }

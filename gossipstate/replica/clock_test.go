@@ -71,7 +71,8 @@ func TestSubscribersTakeTheTimeFromTheirMember(t *testing.T) {
 		for kind, options := range map[string][]nodeOption{"node": nil, "follower": {asFollower()}} {
 			t.Run(fmt.Sprint("feed/", kind, "/", ahead), func(t *testing.T) {
 				onFeed(t, 0, func(t *testing.T, f *feedNet) {
-					requireExpiryOnTime(t, f.authority, f.start(append(options, underAuthorities(f.authority.key))...), ahead)
+					reader := f.start(append(options, underAuthorities(f.authority.key))...)
+					requireExpiryOnTime(t, f.authority, reader, ahead)
 				})
 			})
 		}

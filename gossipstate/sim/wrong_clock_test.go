@@ -26,7 +26,8 @@ func TestKeyOfAWriterWithAWrongClockExpiresOnTime(t *testing.T) {
 					w.SetClock(writer, ahead)
 					w.run(30 * time.Second) // the step settles, and the clocks are compared
 					expires := uint64(epoch.Add(w.Now() + ahead + ttl).UnixMilli())
-					require.NoError(t, w.Write(writer, gossipstate.Mutation{Key: "door", Value: []byte("open"), Expires: expires}))
+					door := gossipstate.Mutation{Key: "door", Value: []byte("open"), Expires: expires}
+					require.NoError(t, w.Write(writer, door))
 					w.run(time.Second)
 					event(w)
 					isGone := func() bool {

@@ -123,7 +123,8 @@ func (g *Guard) Judge(now Reading) Verdict {
 }
 
 // correction returns what to add to an expiry that was computed from the wall clock. One neighbour, or a step that no
-// neighbour has judged yet, does not show which clock is wrong. The later one then counts, so that no key expires early.
+// neighbour has judged yet, does not show which clock is wrong. The later one then counts, so that no key expires
+// early.
 func (g *Guard) correction() time.Duration {
 	switch {
 	case g.offset.Abs() < g.limit:

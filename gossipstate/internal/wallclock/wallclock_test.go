@@ -35,7 +35,8 @@ func TestStepCountsAsSkewBeforeTheNeighboursShowIt(t *testing.T) {
 		earlier := at(time.Second, min(0, step)).Wall
 		got := g.Judge(stepped)
 		got.Corrections = nil
-		require.Equal(t, Verdict{Skewed: true, Own: stepped.Wall, Agreed: earlier, Likely: earlier, Steady: stepped.Wall}, got)
+		want := Verdict{Skewed: true, Own: stepped.Wall, Agreed: earlier, Likely: earlier, Steady: stepped.Wall}
+		require.Equal(t, want, got)
 		g.Compared(0, 1, at(time.Minute, step))
 		require.False(t, g.Judge(at(time.Minute, step)).Skewed, "the step was a correction")
 	}
@@ -58,7 +59,9 @@ func TestExpiryMovesEarlierOnlyIfSeveralNeighboursAgree(t *testing.T) {
 		neighbours int
 		want       time.Duration
 	}{
-		{time.Second, 2, 0}, {-time.Hour, 1, time.Hour}, {-time.Hour, 2, time.Hour}, {time.Hour, 1, 0}, {time.Hour, 2, -time.Hour},
+		{time.Second, 2, 0},
+		{-time.Hour, 1, time.Hour}, {-time.Hour, 2, time.Hour},
+		{time.Hour, 1, 0}, {time.Hour, 2, -time.Hour},
 	} {
 		g := New(time.Minute, checkWithin, start)
 		g.Compared(c.ahead, c.neighbours, at(0, 0))

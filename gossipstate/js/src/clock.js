@@ -1,4 +1,4 @@
-// The time by which the client expires keys. It is that of its node, because the clock of a user's device may be hours off.
+// The time by which the client expires keys. It is its node's, because a device's clock may be hours off.
 
 /** Bounds the time in a hello, in Unix ms, as in Go. */
 const MAX_TIME = 2 ** 43

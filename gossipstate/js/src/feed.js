@@ -49,6 +49,7 @@ export function decodeGreeting(bytes) {
     }
   }
   return {
-    status, limit, peers: peers.slice(0, MAX_PEERS).flatMap(parse), topics: topics.slice(0, MAX_TOPICS).filter(validName),
+    status, limit, peers: peers.slice(0, MAX_PEERS).flatMap(parse),
+    topics: topics.slice(0, MAX_TOPICS).filter(validName),
   }
 }

@@ -74,7 +74,8 @@ export function parseLink(text) {
     return link
   } catch (error) {
     const reason = /** @type {Error} */ (error).message
-    throw new TypeError(`the link is mistyped or incomplete: ${reason}; copy the whole line that 'p2pnode link' printed`)
+    throw new TypeError(`the link is mistyped or incomplete: ${reason}; ` +
+      "copy the whole line that 'p2pnode link' printed")
   }
 }
 

@@ -15,7 +15,8 @@ const NO_DISCOVERY = { P2PNODE_NETWORK_MDNS: 'false', P2PNODE_NETWORK_UPNP: 'fal
 for (const kind of ['private', 'open']) {
   test(`a link leads over WebSocket through the relay of a network that is ${kind}`, async (t) => {
     const defer = cleanups(t), dir = await scratch(defer), program = await binary(dir), env = environment(dir)
-    const cli = async (name, ...args) => (await run(program, ['--home', join(dir, name), ...args], { env })).stdout.trim()
+    const cli = async (name, ...args) =>
+      (await run(program, ['--home', join(dir, name), ...args], { env })).stdout.trim()
     const start = (name, ...args) => {
       const options = { env: { ...env, ...NO_DISCOVERY }, stdio: 'ignore' }
       const node = spawn(program, ['--home', join(dir, name), 'run', ...ON_LOOPBACK, ...args], options)

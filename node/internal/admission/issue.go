@@ -103,7 +103,9 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 }
 
 // inviteContacts returns this node, and the best of the other members.
-func (s *Service) inviteContacts(ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr) ([]peer.AddrInfo, error) {
+func (s *Service) inviteContacts(
+	ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr,
+) ([]peer.AddrInfo, error) {
 	members, err := s.Replica.Members(ctx)
 	if err != nil {
 		return nil, err

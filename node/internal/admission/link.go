@@ -55,7 +55,9 @@ func (s *Service) holds(m replica.Member, topic string) bool {
 
 // browserCircuits returns the addresses at which browsers reach a member through its relays. The member itself
 // advertises only those that nodes dial.
-func browserCircuits(member []multiaddr.Multiaddr, advertised map[peer.ID][]multiaddr.Multiaddr) (all []multiaddr.Multiaddr) {
+func browserCircuits(
+	member []multiaddr.Multiaddr, advertised map[peer.ID][]multiaddr.Multiaddr,
+) (all []multiaddr.Multiaddr) {
 	for _, addr := range member {
 		relay := addrs.RelayOf(addr)
 		for _, at := range tokenAddrs(multiaddr.FilterAddrs(advertised[relay], addrs.ForBrowsers), memberAddrs) {

@@ -16,7 +16,7 @@ import (
 
 const (
 	maxHopRequest = 4096            // bytes, as in libp2p's relay
-	hopTimeout    = 5 * time.Second // for the request or the refusal; a client sends its request with the stream (guess)
+	hopTimeout    = 5 * time.Second // for the request or the refusal; a client sends its request at once (guess)
 )
 
 // Hop is a stream to a relay whose request is known. Reading it yields that request again.
