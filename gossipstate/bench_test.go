@@ -350,3 +350,22 @@ func heap() uint64 {
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
+
+// BenchmarkSnapshotOfALargeCopy measures the two steps of serving 250,000 keys. Only the selection holds up the event loop.
+func BenchmarkSnapshotOfALargeCopy(b *testing.B) {
+	const keys, perCommit = 250_000, 1000
+	a, cfg := benchAuthor(0), DefaultConfig(testDomain)
+	cfg.Domain.Large = true
+	a.state = New(cfg)
+	for first := 0; first < keys; first += perCommit {
+		benchWrite(b, a, benchMutations(first, perCommit, 0)...)
+	}
+	var selecting time.Duration
+	for b.Loop() {
+		began := time.Now()
+		build, _ := a.state.SelectUpdates(wire.Want{Owner: a.self.ID}, wire.MaxFrame)
+		selecting += time.Since(began)
+		require.NotEmpty(b, build())
+	}
+	b.ReportMetric(float64(selecting.Milliseconds())/float64(b.N), "select-ms/op")
+}

@@ -22,9 +22,16 @@ func (c *copyOf) overhead() int { return updateOverhead + len(c.digest.Lineage) 
 // Each update encodes to at most maxBytes and has at most wire.MaxEntries entries, and all but the last have More set. Entries that want
 // has already staged are omitted. The result is nil if the owner is unknown or want is up to date.
 func (s *State) Updates(want wire.Want, maxBytes int) []Update {
+	build, _ := s.SelectUpdates(want, maxBytes)
+	return build()
+}
+
+// SelectUpdates is Updates in two steps. It only finds the entries, and returns the sum of their sizes. build sorts and copies them,
+// which takes far longer. It may be called once, from any goroutine, and later changes of s do not affect it.
+func (s *State) SelectUpdates(want wire.Want, maxBytes int) (build func() []Update, bytes int) {
 	c := s.owners[want.Owner]
 	if c == nil || want.Generation == c.digest.Generation && want.Version == c.digest.Version {
-		return nil
+		return func() []Update { return nil }, 0
 	}
 	from := want.Version
 	forked := from == c.digest.Version && want.Generation != c.digest.Generation
@@ -35,27 +42,38 @@ func (s *State) Updates(want wire.Want, maxBytes int) []Update {
 	if at != nil && !goesOn(at, from, &c.digest) {
 		at = nil
 	}
-	return split(c, from, c.after(from, at), maxBytes)
+	found, bytes := c.after(from, at)
+	head, overhead := Update{Signed: c.signed, Digest: c.digest, Previous: from}, c.overhead()
+	return func() []Update { return split(head, overhead, sortedEntries(found), maxBytes) }, bytes
 }
 
 // since is every entry with a version above from, in (version, key) order.
-func (c *copyOf) since(from Version) []Entry { return c.after(from, nil) }
+func (c *copyOf) since(from Version) []Entry {
+	found, _ := c.after(from, nil)
+	return sortedEntries(found)
+}
 
-// after is since without the entries up to the cursor at, which may be nil.
-func (c *copyOf) after(from Version, at *wire.Cursor) []Entry {
-	type ranked struct { // small enough to sort quickly
-		version Version
-		entry   *Entry
-	}
-	var found []ranked
+// ranked refers to an entry of a sealed tree, which never changes. It is small enough to sort quickly.
+type ranked struct {
+	version Version
+	entry   *Entry
+}
+
+// after returns the entries with a version above from and behind the cursor at, which may be nil, and the sum of their sizes.
+func (c *copyOf) after(from Version, at *wire.Cursor) (found []ranked, bytes int) {
 	if from == 0 && at == nil {
 		found = make([]ranked, 0, c.tree.entries)
 	}
 	c.tree.since(from, func(e *Entry) {
 		if at == nil || behind(at, e) {
-			found = append(found, ranked{e.Version, e})
+			found, bytes = append(found, ranked{e.Version, e}), bytes+e.Size()
 		}
 	})
+	return found, bytes
+}
+
+// sortedEntries copies the entries in (version, key) order.
+func sortedEntries(found []ranked) []Entry {
 	slices.SortFunc(found, func(a, b ranked) int {
 		if a.version != b.version {
 			return cmp.Compare(a.version, b.version)
@@ -69,18 +87,21 @@ func (c *copyOf) after(from Version, at *wire.Cursor) []Entry {
 	return entries
 }
 
-func split(c *copyOf, from Version, entries []Entry, maxBytes int) []Update {
+// split returns copies of head among which the entries are divided. Each takes overhead bytes besides its entries.
+func split(head Update, overhead int, entries []Entry, maxBytes int) []Update {
 	var parts []Update
-	start, size := 0, c.overhead()
+	start, size := 0, overhead
 	for i := range entries {
 		n := wire.EncodedSize(&entries[i])
 		if size+n > maxBytes && i > start || i-start == wire.MaxEntries {
-			parts = append(parts, Update{Signed: c.signed, Digest: c.digest, Previous: from, Entries: entries[start:i:i], More: true})
-			start, size = i, c.overhead()
+			head.Entries, head.More = entries[start:i:i], true
+			parts = append(parts, head)
+			start, size = i, overhead
 		}
 		size += n
 	}
-	return append(parts, Update{Signed: c.signed, Digest: c.digest, Previous: from, Entries: entries[start:]})
+	head.Entries, head.More = entries[start:], false
+	return append(parts, head)
 }
 
 // reach is how many bytes of earlier changes a rumor repeats, so that the next rumor usually repairs a lost or reordered one. Guess: a

@@ -235,7 +235,8 @@ func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 			newest, _ = tb.view.Live.NewestBeat(gone.self)
 			for _, beat := range []uint32{0, newest.Index, newest.Index + 1} {
 				want := wire.Want{Owner: gone.self, Generation: held.Generation, Version: held.Version, Beat: beat}
-				answers[beat], _ = tb.holder.NewSync(wire.ID{}).Answers(wire.Members, []wire.Want{want}, wire.MaxFrame, false)
+				batch, _ := tb.holder.NewSync(wire.ID{}).Answers(wire.Members, []wire.Want{want}, wire.MaxFrame, false)
+				answers[beat] = batch.Updates()
 			}
 		})
 		require.Empty(t, answers[0])

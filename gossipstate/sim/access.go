@@ -30,7 +30,8 @@ func exchangeLists(a, b *process) bool {
 func (p *process) offerList(to *process) {
 	asking, answering := to.NewSync(p.Self), p.NewSync(to.Self)
 	asking.Lists, answering.Lists = true, true
-	updates, _ := answering.Answers(wire.Members, answering.NewerLists(asking.ListWants()), policy.MaxUpdate, false) // of one authority
+	batch, _ := answering.Answers(wire.Members, answering.NewerLists(asking.ListWants()), policy.MaxUpdate, false) // of one authority
+	updates := batch.Updates()
 	for i := range updates {
 		to.takeUpdate(asking, p.node, &updates[i])
 	}

@@ -199,7 +199,7 @@ func (p *process) takeUpdate(s *holder.Sync, from *node, u *wire.SyncUpdate) boo
 
 func allUpdates(m *syncer.Machine) (all []wire.SyncUpdate) {
 	for m.HasUpdates() {
-		all = append(all, m.NextUpdates()...)
+		all = append(all, m.NextUpdates().Updates()...)
 	}
 	return all
 }

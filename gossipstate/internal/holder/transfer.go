@@ -90,16 +90,27 @@ func SizeOf(entries []wire.Entry) (bytes int) {
 	return bytes
 }
 
+// Batch is a selection of updates to send. Updates builds them, which the driver should do outside the event loop.
+type Batch []func() []wire.SyncUpdate
+
+// Updates may be called once, from any goroutine.
+func (b Batch) Updates() (updates []wire.SyncUpdate) {
+	for _, build := range b {
+		updates = append(updates, build()...)
+	}
+	return updates
+}
+
 // Answers returns about one batch of updates for the first wants, and the remaining wants. Batching avoids a round trip to a busy Holder
 // for each owner. No update exceeds maxBytes, unless one entry does. If once is set, it skips the copies that a concurrent sync
 // with the peer has sent.
-func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool) (updates []wire.SyncUpdate, left []wire.Want) {
+func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool) (batch Batch, left []wire.Want) {
 	h, state := s.h, s.h.topics[topic].State
 	if h.cfg.ReadsOnly {
 		return nil, nil
 	}
 	bytes := 0
-	for len(wants) > 0 && len(updates) < BatchUpdates && bytes < BatchBytes {
+	for len(wants) > 0 && len(batch) < BatchUpdates && bytes < BatchBytes {
 		want := wants[0]
 		wants = wants[1:]
 		if h.withholds(h.topics[topic], want, s.peer) {
@@ -118,20 +129,30 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 		if l := h.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
-		parts := state.Updates(want, maxBytes)
 		var beat *wire.Beat
 		if topic == wire.Members {
 			beat = h.Engine.NewestBeat(want.Owner, h.env.Now())
 		}
-		if held && len(parts) == 0 && want.Beat > 0 && beat != nil && beat.Index >= want.Beat {
-			parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
+		upToDate := want.Generation == d.Generation && want.Version == d.Version
+		hasNewerBeat := want.Beat > 0 && beat != nil && beat.Index >= want.Beat
+		if !held || upToDate && !hasNewerBeat {
+			continue
 		}
-		for _, u := range parts {
-			updates = append(updates, wire.SyncUpdate{Topic: topic, Update: u, Age: h.Age(want.Owner), Beat: beat})
-			bytes += SizeOf(u.Entries)
-		}
+		build, size := state.SelectUpdates(want, maxBytes)
+		age := h.Age(want.Owner)
+		bytes += size
+		batch = append(batch, func() (updates []wire.SyncUpdate) {
+			parts := build()
+			if upToDate {
+				parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
+			}
+			for _, u := range parts {
+				updates = append(updates, wire.SyncUpdate{Topic: topic, Update: u, Age: age, Beat: beat})
+			}
+			return updates
+		})
 	}
-	return updates, wants
+	return batch, wants
 }
 
 // Take applies an update of the peer. v is its verified form. An error means that a peer which is not established sends too

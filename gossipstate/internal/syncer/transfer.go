@@ -25,14 +25,14 @@ func (m *Machine) sendUpdates(u upload) { m.step, m.upload = SendUpdates, u }
 func (m *Machine) HasUpdates() bool { return len(m.upload.wants) > 0 }
 
 // NextUpdates returns the next batch to send, which may be empty. Batches keep a large topic from being in memory twice.
-func (m *Machine) NextUpdates() (updates []wire.SyncUpdate) {
+func (m *Machine) NextUpdates() (batch holder.Batch) {
 	u := &m.upload
 	if !u.prioritized {
 		u.prioritized, u.wants = true, slices.Clone(u.wants) // the simulator shares frames between both sides
 		m.sync.Prioritize(m.topic, u.wants)
 	}
-	updates, u.wants = m.sync.Answers(m.topic, u.wants, policy.MaxUpdate, u.once)
-	return updates
+	batch, u.wants = m.sync.Answers(m.topic, u.wants, policy.MaxUpdate, u.once)
+	return batch
 }
 
 // UpdatesSent ends the step SendUpdates. truncated is set if the driver has left some updates to a later session.

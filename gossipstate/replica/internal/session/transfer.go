@@ -74,10 +74,11 @@ func (s *Session) sendUpdates(ctx context.Context, m *syncer.Machine) error {
 	defer stop()
 	truncated := false
 	for m.HasUpdates() && !truncated {
-		var updates []wire.SyncUpdate
-		if err := s.node.Do(ctx, func() { updates = m.NextUpdates() }); err != nil {
+		var batch holder.Batch
+		if err := s.node.Do(ctx, func() { batch = m.NextUpdates() }); err != nil {
 			return err
 		}
+		updates := batch.Updates()
 		for i := range updates {
 			b := s.encode(ctx, &updates[i], flow)
 			if truncated = b == nil; truncated {
