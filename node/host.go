@@ -41,9 +41,12 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 	if err := n.resolveServers(); err != nil {
 		return err
 	}
-	listen, err := p2phost.Listenable(addrs.MustParse(n.cfg.Network.Listen), n.cfg.Network.ListenStrict, n.log)
-	if err != nil {
-		return err
+	listen := addrs.MustParse(n.cfg.Network.Listen)
+	if simulated == nil { // a simulated network has addresses that this machine lacks
+		var err error
+		if listen, err = p2phost.Listenable(listen, n.cfg.Network.ListenStrict, n.log); err != nil {
+			return err
+		}
 	}
 	connections, err := connmgr.NewConnManager(n.cfg.connLimits())
 	if err != nil {
@@ -80,16 +83,16 @@ func (n *Node) makeHost(key crypto.PrivKey, simulated *libp2p.Option) error {
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
 		libp2p.AddrsFactory(n.advertisedAddrs),
 	}
-	if simulated != nil {
-		options = append(options, *simulated)
-	}
 	if n.cfg.Profile == ProfileLocal {
 		n.gater = p2phost.LoopbackOnly{}
 		options = append(options, libp2p.DisableRelay(),
 			libp2p.ForceReachabilityPublic(), libp2p.DisableIdentifyAddressDiscovery()) // avoids a reachability check every minute
 	} else {
-		n.nat = n.newNAT(self)
+		n.nat = n.newNAT(self, simulated != nil)
 		options = append(options, n.nat.Options()...)
+	}
+	if simulated != nil {
+		options = append(options, *simulated)
 	}
 	dialbackGater := n.gater // outside profile local, package dialback has a stricter rule of its own
 	if n.cfg.Profile == ProfileWAN {

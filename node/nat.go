@@ -69,14 +69,17 @@ const (
 	NATVaries = nat.MappingVaries // endpoint-dependent: peers cannot predict the port
 )
 
-func (n *Node) newNAT(self peer.ID) *nat.Manager {
-	c := &n.cfg.Network
+func (n *Node) newNAT(self peer.ID, simulated bool) *nat.Manager {
+	c, watch := &n.cfg.Network, addrrank.WatchInterfaces
+	if simulated {
+		watch = nil
+	}
 	return nat.New(nat.Config{
 		Network: c.Name, Announce: addrs.MustParse(c.Announce),
 		AnnounceAdd: slices.DeleteFunc(addrs.MustParse(c.AnnounceAdd), addrs.ForBrowsers), // these do not make the node reachable for nodes
 		RelayOff:    c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
 		HolePunching: c.HolePunching, PortMapping: c.UPnP,
-		Interfaces: n.interfaces, WatchInterfaces: addrrank.WatchInterfaces,
+		Interfaces: n.interfaces, WatchInterfaces: watch,
 		RelayMembers: n.relayMembers, Dial: n.dialServer, Hidden: n.hides, Logger: n.log,
 		StaticRelays: slices.DeleteFunc(slices.Clone(n.staticRelays), func(r peer.AddrInfo) bool { return r.ID == self }),
 	})

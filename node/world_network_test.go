@@ -1,0 +1,210 @@
+package node
+
+// This file holds the simulated network of TestWorldwideSpreading, and starts the systems that it compares.
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"reflect"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/marcopolo/simnet"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/globe"
+	"github.com/p2pnode/p2pnode/testnet/quicnet"
+)
+
+// worldNetwork is a QUIC network between machines on a globe. Machine 0 is the bootstrap peer and the relay.
+type worldNetwork struct {
+	*globe.Globe
+	t       *testing.T
+	options worldOptions
+	net     *quicnet.Network
+	publish []func(key string, value []byte) error // by machine
+
+	mu       sync.Mutex
+	rng      *rand.Rand
+	loss     float64
+	silent   map[int]bool
+	lastDue  map[[2]int]time.Time // by sender and receiver
+	bytes    int                  // sent by running machines, with IP and UDP headers
+	arrivals map[string]map[int]time.Time
+}
+
+func newWorldNetwork(t *testing.T, o worldOptions) *worldNetwork {
+	w := &worldNetwork{
+		Globe: globe.New(o.seed, o.sites), t: t, options: o, rng: rand.New(rand.NewPCG(o.seed, 1)),
+		silent: map[int]bool{}, lastDue: map[[2]int]time.Time{}, arrivals: map[string]map[int]time.Time{},
+	}
+	w.net = quicnet.New(t, w.transit)
+	return w
+}
+
+// ip returns the address of a machine. The profile local needs loopback addresses, and the others need public ones.
+func (w *worldNetwork) ip(machine int) string {
+	first := 127
+	if w.options.profile != ProfileLocal {
+		first = 11
+	}
+	return fmt.Sprintf("%d.%d.%d.1", first, machine%256, machine/256)
+}
+
+func machineAt(ip net.IP) int { return int(ip.To4()[1]) + 256*int(ip.To4()[2]) }
+
+// hasOnlyRelay reports whether a machine can exchange packets with machine 0 alone.
+func (w *worldNetwork) hasOnlyRelay(machine int) bool {
+	return machine >= w.options.nodes-w.options.relayed
+}
+
+func (w *worldNetwork) needsRelay(a, b int) bool {
+	return a != 0 && b != 0 && (w.hasOnlyRelay(a) || w.hasOnlyRelay(b))
+}
+
+// direct returns the delay of the path that one connection between two machines takes.
+func (w *worldNetwork) direct(a, b int) time.Duration {
+	if w.needsRelay(a, b) {
+		return w.OneWay(a, 0) + w.OneWay(0, b)
+	}
+	return w.OneWay(a, b)
+}
+
+// transit counts a packet and returns its delay. Jitter does not reorder packets, since it stands for queues.
+func (w *worldNetwork) transit(p *simnet.Packet) time.Duration {
+	const headers = 28
+	sender, receiver := quicnet.Ends(p)
+	from, to := machineAt(sender), machineAt(receiver)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.silent[from] {
+		return quicnet.Lost
+	}
+	w.bytes += headers + reflect.ValueOf(p).Elem().FieldByName("buf").Len() // simnet exports no length
+	if w.silent[to] || w.needsRelay(from, to) || w.rng.Float64() < w.loss {
+		return quicnet.Lost
+	}
+	now, path := time.Now(), [2]int{from, to}
+	queued := time.Duration(w.rng.ExpFloat64() * float64(w.options.jitter))
+	if due := now.Add(w.OneWay(from, to) + queued); due.After(w.lastDue[path]) {
+		w.lastDue[path] = due
+	}
+	return w.lastDue[path].Sub(now)
+}
+
+// takeBytes returns the bytes that were sent since the last call.
+func (w *worldNetwork) takeBytes() (bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	bytes, w.bytes = w.bytes, 0
+	return bytes
+}
+
+// arrived records that a machine has a change.
+func (w *worldNetwork) arrived(key string, machine int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.arrivals[key] == nil {
+		w.arrivals[key] = map[int]time.Time{}
+	}
+	if _, known := w.arrivals[key][machine]; !known {
+		w.arrivals[key][machine] = time.Now()
+	}
+}
+
+// startInterval is the time between the starts of two machines.
+const startInterval = 200 * time.Millisecond
+
+// withoutAutoNAT turns off the reachability checks, whose dials would use the real network.
+func withoutAutoNAT(c *libp2p.Config) error {
+	c.EnableAutoNATv2, c.EnableService = false, false
+	return nil
+}
+
+func (w *worldNetwork) startNodes() {
+	var first []string
+	for machine := range w.options.nodes {
+		cfg := DefaultConfig(w.options.profile)
+		cfg.Node.Name, cfg.API.Listen = fmt.Sprint("n", machine), "off"
+		cfg.Network.MDNS, cfg.Network.UPnP = false, false // they would use the real network
+		cfg.Network.Listen, cfg.Network.Bootstrap = []string{quicAt(w.ip(machine))}, first
+		cfg.Network.RelayService = machine == 0 && w.options.relayed > 0
+		if w.hasOnlyRelay(machine) {
+			cfg.Network.Relay = RelayOnly
+		} else if w.options.profile != ProfileLocal {
+			cfg.Network.Announce = cfg.Network.Listen
+		}
+		transport := libp2p.ChainOptions(w.net.Transport(w.options.bitsPerSecond), withoutAutoNAT)
+		n := startWith(w.t, cfg, Options{transport: &transport})
+		if machine == 0 {
+			first = []string{quicAt(w.ip(0)) + "/p2p/" + n.Info().ID.String()}
+		}
+		topic := n.topic(w.t)
+		go func() {
+			for event := range topic.Watch(w.t.Context(), "") {
+				w.arrived(event.New.Key, machine)
+			}
+		}()
+		w.publish = append(w.publish, func(key string, value []byte) error {
+			_, err := topic.Set(w.t.Context(), key, value, replica.WriteOptions{})
+			return err
+		})
+		time.Sleep(startInterval)
+	}
+}
+
+// startGossipsub starts plain gossipsub peers with flood publishing, which is their fastest setting. They get random neighbours, and
+// subscribe only when all are connected, so that their meshes do not favour the peers that answer first.
+func (w *worldNetwork) startGossipsub() {
+	const dials = 6
+	ctx, rng := w.t.Context(), rand.New(rand.NewPCG(w.options.seed, 2))
+	var hosts []host.Host
+	var routers []*pubsub.PubSub
+	for machine := range w.options.nodes {
+		h := w.net.Host(w.ip(machine), w.options.bitsPerSecond)
+		w.t.Cleanup(func() { assert.NoError(w.t, h.Close()) })
+		router, err := pubsub.NewGossipSub(ctx, h, pubsub.WithFloodPublish(true), pubsub.WithValidateQueueSize(1024))
+		require.NoError(w.t, err)
+		hosts, routers = append(hosts, h), append(routers, router)
+	}
+	for machine, h := range hosts {
+		dialled := 0
+		for _, other := range rng.Perm(len(hosts)) {
+			if other != machine && !w.needsRelay(machine, other) && dialled < dials {
+				dialled++
+				require.NoError(w.t, h.Connect(ctx, peer.AddrInfo{ID: hosts[other].ID(), Addrs: hosts[other].Addrs()}))
+			}
+		}
+	}
+	for machine, router := range routers {
+		topic, err := router.Join("world")
+		require.NoError(w.t, err)
+		subscription, err := topic.Subscribe(pubsub.WithBufferSize(1024))
+		require.NoError(w.t, err)
+		go w.readMessages(ctx, subscription, machine)
+		w.publish = append(w.publish, func(key string, value []byte) error { return topic.Publish(ctx, append([]byte(key), value...)) })
+		time.Sleep(startInterval)
+	}
+}
+
+func (w *worldNetwork) readMessages(ctx context.Context, subscription *pubsub.Subscription, machine int) {
+	for {
+		message, err := subscription.Next(ctx)
+		if err != nil {
+			return
+		}
+		w.arrived(string(message.Data[:len(worldKey(0))]), machine)
+	}
+}
+
+// worldKey returns the key of a change. All have the same length.
+func worldKey(change int) string { return fmt.Sprintf("world/%06d", change) }
