@@ -108,12 +108,13 @@ func split(head Update, overhead int, entries []Entry, maxBytes int) []Update {
 // gossipsub frame costs as much anyway.
 const reach = 1 << 10
 
-// maxOwnRumor leaves room for what pubsub adds to a rumor, at most 220 bytes, so that its RPC does not exceed 64 KiB.
-const maxOwnRumor = wire.MaxRumor - 256
+// maxOwnRumor leaves room for what pubsub adds to a rumor, at most 220 bytes, so that its RPC fits into 56 KiB.
+// rust-libp2p's read buffer of 64 KiB must also hold up to 8 KiB of the next RPC.
+const maxOwnRumor = 56<<10 - 256
 
-// Rumor returns the update to publish for owner's changes after version published. It contains those entries, and as many earlier
-// versions as fit in 1 KiB. If they do not fit into an RPC of 64 KiB, the update is an announcement without entries, which is a Gap for every
-// replica that lacks them. ok is false if the owner is unknown.
+// Rumor returns the update to publish for owner's changes after version published. It contains those entries, and as
+// many earlier versions as fit in 1 KiB. If they do not fit into an RPC of 56 KiB, the update is an announcement
+// without entries, which is a Gap for every replica that lacks them. ok is false if the owner is unknown.
 func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 	c := s.owners[owner]
 	if c == nil {

@@ -412,7 +412,7 @@ func TestFeedStaysWithinItsRate(t *testing.T) {
 		m, start := f.members[0], time.Now()
 		readers := []*node{f.reader(m, asFollower()), f.reader(m, asFollower())}
 		for i := range 10 {
-			m.set(t, fmt.Sprint("large/", i), strings.Repeat("x", 60_000))
+			m.set(t, fmt.Sprint("large/", i), strings.Repeat("x", 56_000))
 			time.Sleep(time.Second) // so that each write is a rumor
 		}
 		m.set(t, "last", "1")
