@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -292,6 +293,20 @@ func (sub *simSubscriber) start() {
 func (sub *simSubscriber) crash() {
 	sub.lost.Store(sub.ip, true)
 	sub.stop()
+}
+
+// connectTwice replaces the subscriber's connections to its first member by one in each direction. libp2p dials a
+// connected peer no second time, so both sides dial at once.
+func (sub *simSubscriber) connectTwice() {
+	member := sub.entry().bare
+	require.NoError(sub.t, sub.host.Network().ClosePeer(member.ID()))
+	require.NoError(sub.t, member.Network().ClosePeer(sub.host.ID()))
+	var dials sync.WaitGroup
+	for from, to := range map[host.Host]host.Host{sub.host: member, member: sub.host} {
+		info := peer.AddrInfo{ID: to.ID(), Addrs: to.Network().ListenAddresses()}
+		dials.Go(func() { assert.NoError(sub.t, from.Connect(sub.t.Context(), info)) })
+	}
+	dials.Wait()
 }
 
 func (sub *simSubscriber) follow(ctx context.Context, h host.Host, link invite.Link) error {

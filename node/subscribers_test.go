@@ -96,6 +96,30 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 			}
 		}
 	},
+	"one of two connections ends": func(t *testing.T, s *simFeed) {
+		s.subscribe()
+		s.requireGossip()
+		for _, direction := range []network.Direction{network.DirInbound, network.DirOutbound} {
+			for _, sub := range s.subscribers {
+				sub.connectTwice()
+			}
+			time.Sleep(5 * time.Second)
+			s.requireGossip()
+			var staying []network.Conn
+			for _, sub := range s.subscribers {
+				for _, c := range sub.host.Network().ConnsToPeer(s.entry().Info().ID) {
+					if c.Stat().Direction == direction {
+						require.NoError(t, c.Close())
+					} else {
+						staying = append(staying, c)
+					}
+				}
+			}
+			s.requireGossip()
+			require.Len(t, staying, len(s.subscribers))
+			require.False(t, slices.ContainsFunc(staying, network.Conn.IsClosed), "the other connection has ended too")
+		}
+	},
 	"link is slow": func(t *testing.T, s *simFeed) {
 		for i := range 20 {
 			value := make([]byte, 10_000)

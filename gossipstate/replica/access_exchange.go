@@ -267,7 +267,7 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 		refused = v.requests > listAsks
 	})
 	subscribes := func(s *readers.Slot) bool { return s.Conn == stream.Conn() && !s.Syncs }
-	if len(r.readers.Remove(subscribes)) > 0 && r.cfg.OwnsHost { // see topicPolicy.Subscribed
+	if len(r.readers.Remove(subscribes)) > 0 && r.cfg.OwnsHost { // see addSubscriber
 		r.do(context.WithoutCancel(ctx), func(t *loop) {
 			t.tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, stream.Conn()) })
 		})

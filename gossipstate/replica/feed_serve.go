@@ -59,7 +59,7 @@ func (t *loop) updateServing() {
 			t.tasks.spawn(func(context.Context) { r.disconnect(c.RemotePeer(), "unpublished", c) })
 		}
 	}
-	r.readers.Remove(func(s *readers.Slot) bool { return s.Conn.IsClosed() || r.gate.Admits(s.Conn.RemotePeer()) })
+	r.freeSlots()
 }
 
 // stopServing returns the connections of the former readers.

@@ -127,6 +127,29 @@ func (r *Replica) addFurtherConn(c network.Conn) {
 	}
 }
 
+// freeSlots frees the slots of new members and of closed connections. A reader's subscriptions outlast a connection,
+// so its other connections count as subscribed, even if they are too new for addFurtherConn.
+func (r *Replica) freeSlots() {
+	r.readers.Remove(func(s *readers.Slot) bool { return r.gate.Admits(s.Conn.RemotePeer()) })
+	closed := r.readers.Remove(func(s *readers.Slot) bool { return s.Conn.IsClosed() })
+	if !r.gate.fansOut.Load() {
+		return // pubsub has erased the subscriptions
+	}
+	for _, gone := range closed {
+		for _, c := range r.bare.Network().ConnsToPeer(gone.RemotePeer()) {
+			r.addSubscriber(c)
+		}
+	}
+}
+
+// addSubscriber makes a plain subscriber a reader. A peer that requests the access list must use the feed stream
+// instead, because it may be a member of which this node has not heard yet.
+func (r *Replica) addSubscriber(c network.Conn) {
+	if !c.IsClosed() && r.gate.exchange(c).requests == 0 {
+		r.addReader(c, false)
+	}
+}
+
 // topicPolicy implements topicgate.Policy.
 type topicPolicy struct{ *Gate }
 
@@ -149,11 +172,9 @@ func (g topicPolicy) Reads(p peer.ID, topic string) bool {
 	return g.serves(p) && g.serverOf(topic) != nil
 }
 
-// Subscribed accepts a plain subscriber. A peer that requests the access list must use the feed stream instead,
-// because it may be a member of which this node has not heard yet.
 func (g topicPolicy) Subscribed(c network.Conn, topic string) {
-	if r := g.serverOf(topic); r != nil && !c.IsClosed() && g.exchange(c).requests == 0 {
-		r.addReader(c, false)
+	if r := g.serverOf(topic); r != nil {
+		r.addSubscriber(c)
 	}
 }
 

@@ -14,9 +14,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
 )
 
-// PubsubHost wraps h for a pubsub that carries only the topics of p2pnode, as a node does. A peer's subscriptions then
-// last as long as its connection, even if a stream is reset or a second process connects with the same key. No RPC that is
-// sent exceeds 65,536 bytes, and no message above 68 KiB is accepted.
+// PubsubHost wraps h for a pubsub that carries only the topics of p2pnode, as a node does. A peer then need not serve
+// identify, and its subscriptions last as long as any of its connections, even if a stream is reset or a second
+// process connects with the same key. RPCs above 56 KiB are split, none that is sent exceeds 65,536 bytes, and no
+// message above 68 KiB is accepted.
 //
 // In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub.
 func PubsubHost(h host.Host) host.Host {

@@ -11,6 +11,7 @@ import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
+import { multiaddr } from '@multiformats/multiaddr'
 import { binary, call, cleanups, DEADLINE, environment, eventually, run, scratch, startLibp2p } from './helpers.js'
 import { follow, Follower } from '../src/index.js'
 
@@ -44,7 +45,7 @@ async function startNetwork(defer, program, access, size) {
   const [writer] = members, entry = members.at(-1)
   if (access === 'feed') await writer.cli('access', 'publish', 'main')
   const options = access === 'private'
-    ? { invite: await writer.cli('access', 'invite', '--uses', '9', '--read-only') }
+    ? { invite: await writer.cli('access', 'invite', '--uses', '20', '--read-only') }
     : { link: await eventually(() => entry.cli('link')) }
   return { members, writer, entry, address: await entry.cli('id', '--addrs'), options }
 }
@@ -125,6 +126,16 @@ const events = {
     await requireGossip(...tabs)
     assert.deepEqual(tabs.map((tab) => tab.contacts), [['current'], ['current']])
     return tabs
+  },
+  async 'one of two connections ends'({ address }, subscribe, requireGossip) {
+    const client = await subscribe({ discover: false }), { libp2p } = client
+    await requireGossip(client)
+    const [first] = libp2p.getConnections(), second = await libp2p.dial(multiaddr(address), { force: true })
+    await requireGossip(client)
+    first.abort(new Error('a test'))
+    await requireGossip(client)
+    assert.equal(second.status, 'open')
+    return [client]
   },
   async 'the link is slow'({ entry, address }, subscribe, _, defer) {
     for (let i = 0; i < 20; i++) await entry.set(`large/${i}`, i % 2 ? randomBytes(15_000) : randomBytes(7_500).toString('hex'))

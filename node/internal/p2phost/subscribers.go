@@ -123,9 +123,12 @@ func (s *Subscribers) remove(p peer.ID, topic string) {
 	}
 }
 
-// dropDisconnected forgets the subscribers that have gone. The caller must hold mu.
+// dropDisconnected forgets the subscribers that have gone. One with only a limited connection may get a direct one,
+// and does not graft again. The caller must hold mu.
 func (s *Subscribers) dropDisconnected() {
-	maps.DeleteFunc(s.grafted, func(p peer.ID, _ []string) bool { return s.host.Network().Connectedness(p) != network.Connected })
+	maps.DeleteFunc(s.grafted, func(p peer.ID, _ []string) bool {
+		return s.host.Network().Connectedness(p) == network.NotConnected
+	})
 }
 
 // OnClosedOutboundStream implements pubsub.RawTracer.

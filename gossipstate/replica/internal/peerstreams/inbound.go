@@ -1,4 +1,7 @@
 // This file merges the streams that a peer writes, and remembers their subscriptions.
+//
+// Invariant: a subscription ends only when the peer cancels it, or has no connection left. rust-libp2p announces a
+// topic once, on any one of its connections, and js-libp2p does not repeat it when that connection ends.
 
 package peerstreams
 
@@ -23,6 +26,7 @@ type inbound struct {
 	sources        map[network.Conn]*source
 	merged         *bufio.Reader
 	pipe           *io.PipeWriter
+	needsOutbound  bool // see remote.requestOutbound
 
 	delivering sync.Mutex // held from the decision on an RPC until pubsub has it; guards announced
 	announced  topicSet   // the subscriptions that pubsub has been given
@@ -31,7 +35,7 @@ type inbound struct {
 // source is one connection on which the peer has written.
 type source struct {
 	stream network.Stream // nil after it has ended
-	topics topicSet
+	topics topicSet       // those that the peer has announced here
 }
 
 // receive passes the RPCs of s to pubsub until s ends.
@@ -77,6 +81,7 @@ func (h *Host) addSource(s network.Stream, handler network.StreamHandler) (*inbo
 		r.out.peerReopened(s.Conn())
 	}
 	r.update()
+	r.requestOutbound()
 	return r.in, src
 }
 
@@ -103,49 +108,56 @@ func (r *remote) startInbound(first network.Stream, handler network.StreamHandle
 	}()
 }
 
-// dropEndedSources forgets the connections on which the peer no longer writes. The last one stays for as long as it is
-// open and can be written to: a reset of its stream does not end its subscriptions.
+// dropEndedSources forgets the connections on which the peer no longer writes, but keeps the last one while it is
+// open. It ends the stream if the peer has disconnected.
 func (in *inbound) dropEndedSources() {
-	before, writes := len(in.sources), false
+	writes := false
 	for _, src := range in.sources {
 		writes = writes || src.stream != nil
 	}
 	maps.DeleteFunc(in.sources, func(c network.Conn, src *source) bool {
-		return src.stream == nil && (writes || c.IsClosed() || in.peer.out == nil)
+		return src.stream == nil && (writes || c.IsClosed())
 	})
-	switch len(in.sources) {
-	case 0:
+	if !writes && len(in.peer.host.Network().ConnsToPeer(in.peer.id)) == 0 {
 		in.end()
-	case before:
-	default:
-		go in.announce()
 	}
 }
 
-// subscribed returns the topics of all sources other than except, which may be nil.
-func (in *inbound) subscribed(except *source) topicSet {
-	all := topicSet{}
-	for _, src := range in.sources {
-		if src != except {
-			maps.Copy(all, src.topics)
+// note records the changes of subscriptions on src, and returns the topics that src may not leave for the whole peer.
+//
+// A topic that two connections have announced may have two processes behind it, such as browser tabs, and each leaves
+// it only for itself. A cancellation on a connection that has not announced the topic comes from a single process.
+func (in *inbound) note(src *source, changes []*pb.RPC_SubOpts) (shared topicSet) {
+	shared = topicSet{}
+	for _, other := range in.sources {
+		if other == src {
+			continue
+		}
+		for topic := range src.topics {
+			if other.topics[topic] {
+				shared[topic] = true
+			}
+		}
+		for _, sub := range changes {
+			if !sub.GetSubscribe() && !shared[sub.GetTopicid()] {
+				delete(other.topics, sub.GetTopicid())
+			}
 		}
 	}
-	return all
+	src.topics.apply(changes)
+	return shared
 }
 
 // deliver passes one RPC of src to pubsub.
 func (in *inbound) deliver(src *source, rpc []byte) error {
 	in.delivering.Lock()
 	defer in.delivering.Unlock()
-	var wantedElsewhere topicSet
 	changes := subscriptionsIn(rpc)
 	in.peer.host.mu.Lock()
-	if src.topics.apply(changes); len(in.sources) > 1 {
-		wantedElsewhere = in.subscribed(src)
-	}
+	shared := in.note(src, changes)
 	in.peer.host.mu.Unlock()
-	if len(wantedElsewhere) > 0 {
-		rpc = withoutLeaving(rpc, wantedElsewhere)
+	if len(shared) > 0 {
+		rpc = withoutLeaving(rpc, shared)
 		changes = subscriptionsIn(rpc)
 	}
 	in.announced.apply(changes)
@@ -169,17 +181,13 @@ func withoutLeaving(encoded []byte, topics topicSet) []byte {
 	return encoded
 }
 
-// announce brings pubsub's view of the peer's subscriptions up to date.
+// announce repeats the peer's subscriptions to pubsub.
 func (in *inbound) announce() {
 	in.delivering.Lock()
 	defer in.delivering.Unlock()
-	in.peer.host.mu.Lock()
-	subscribed := in.subscribed(nil)
-	in.peer.host.mu.Unlock()
-	if rpc := subscribed.announcement(in.announced); rpc != nil {
+	if rpc := in.announced.announcement(); rpc != nil {
 		_, _ = in.pipe.Write(rpc) // it fails only if the stream has ended
 	}
-	in.announced = subscribed
 }
 
 // end makes pubsub's reads fail, and resets the real streams. The caller must hold Host.mu.

@@ -41,7 +41,7 @@ func newOutbound(r *remote, first network.Stream) *outbound {
 // Two hosts that both follow this rule therefore never keep each other writing twice.
 func (out *outbound) wanted() []network.Conn {
 	usable := func(conns []network.Conn) []network.Conn {
-		return slices.DeleteFunc(conns, func(c network.Conn) bool { return c.IsClosed() || c.Stat().Limited || out.refusing[c] })
+		return slices.DeleteFunc(conns, func(c network.Conn) bool { return isUnusable(c) || out.refusing[c] })
 	}
 	var sources []network.Conn
 	if in := out.peer.in; in != nil {
@@ -55,8 +55,15 @@ func (out *outbound) wanted() []network.Conn {
 	if candidates = usable(candidates); len(candidates) == 0 {
 		candidates = usable(out.peer.host.Network().ConnsToPeer(out.peer.id))
 	}
-	slices.SortStableFunc(candidates, func(a, b network.Conn) int { return a.Stat().Opened.Compare(b.Stat().Opened) })
-	return candidates[max(0, len(candidates)-1):]
+	return newest(candidates)
+}
+
+func isUnusable(c network.Conn) bool { return c.IsClosed() || c.Stat().Limited }
+
+// newest returns only the connection that was opened last, if there is any.
+func newest(conns []network.Conn) []network.Conn {
+	slices.SortStableFunc(conns, func(a, b network.Conn) int { return a.Stat().Opened.Compare(b.Stat().Opened) })
+	return conns[max(0, len(conns)-1):]
 }
 
 // chooseConnections starts and stops writers, and ends the stream if none is left.

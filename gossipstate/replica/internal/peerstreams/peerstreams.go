@@ -1,4 +1,4 @@
-// Package peerstreams makes the gossipsub subscriptions of a peer last as long as its connections.
+// Package peerstreams makes the gossipsub subscriptions of a peer last as long as any of its connections.
 //
 // Up to at least v0.20, pubsub has one stream in each direction for a peer. When either ends, it erases the peer's
 // subscriptions, which the peer never repeats. It also keeps writing to the dead connection of a peer that has restarted,
@@ -8,6 +8,7 @@ package peerstreams
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/libp2p/go-libp2p/core/host"
@@ -22,7 +23,8 @@ type Opener func(context.Context, network.Conn, protocol.ID) (network.Stream, er
 // Host wraps the host that is given to pubsub. It is safe for concurrent use.
 type Host struct {
 	host.Host
-	open Opener
+	open      Opener
+	requested chan struct{} // holds a token after requestOutbound
 
 	mu    sync.Mutex // also guards all that the peers hold; never held across I/O
 	peers map[peer.ID]*remote
@@ -30,9 +32,18 @@ type Host struct {
 
 // New returns a Host that uses h, and open for all streams to a peer after the first.
 func New(h host.Host, open Opener) *Host {
-	wrapped := &Host{Host: h, open: open, peers: map[peer.ID]*remote{}}
-	h.Network().Notify(&network.NotifyBundle{DisconnectedF: wrapped.disconnected})
+	wrapped := &Host{Host: h, open: open, requested: make(chan struct{}, 1), peers: map[peer.ID]*remote{}}
+	h.Network().Notify(&network.NotifyBundle{ConnectedF: wrapped.connected, DisconnectedF: wrapped.disconnected})
 	return wrapped
+}
+
+// connected serves a peer that has subscribed on a limited connection, and now has another.
+func (h *Host) connected(_ network.Network, c network.Conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r := h.peers[c.RemotePeer()]; r != nil {
+		r.requestOutbound()
+	}
 }
 
 // disconnected stops the writer of c. One that is waiting to replace its stream would not notice that c has closed.
@@ -77,9 +88,6 @@ func (r *remote) update() {
 	if r.out != nil {
 		r.out.chooseConnections()
 	}
-	if r.in != nil {
-		r.in.dropEndedSources() // the outbound stream may have just ended
-	}
 	if r.in == nil && r.out == nil && r.handled == nil && r.host.peers[r.id] == r {
 		delete(r.host.peers, r.id)
 	}
@@ -99,6 +107,9 @@ func (h *Host) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID) boo
 func (h *Host) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID) (network.Stream, error) {
 	s, err := h.Host.NewStream(ctx, p, ids...)
 	if err != nil {
+		s, err = h.openOnNewest(ctx, p, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	h.mu.Lock()
@@ -114,4 +125,22 @@ func (h *Host) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID) (ne
 	}
 	r.update()
 	return out, nil
+}
+
+// openOnNewest makes a second attempt to open a stream to a peer that has written, because pubsub makes none. The host
+// may have chosen a dead connection, or waited in vain for identify. For any other peer it returns firstErr.
+func (h *Host) openOnNewest(ctx context.Context, p peer.ID, firstErr error) (network.Stream, error) {
+	var in *inbound
+	h.mu.Lock()
+	if r := h.peers[p]; r != nil {
+		in = r.in
+	}
+	h.mu.Unlock()
+	conns := newest(slices.DeleteFunc(h.Network().ConnsToPeer(p), isUnusable))
+	if in == nil || len(conns) == 0 {
+		return nil, firstErr
+	}
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	return h.open(ctx, conns[0], in.Protocol())
 }

@@ -32,17 +32,11 @@ func (s topicSet) apply(changes []*pb.RPC_SubOpts) {
 	}
 }
 
-// announcement returns an RPC, with its length, that subscribes to s and cancels the other topics of before. It returns
-// nil if there are neither.
-func (s topicSet) announcement(before topicSet) []byte {
+// announcement returns an RPC, with its length, that subscribes to s. It returns nil if s is empty.
+func (s topicSet) announcement() []byte {
 	var rpc pb.RPC
 	for topic := range s {
 		rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: new(true)})
-	}
-	for topic := range before {
-		if !s[topic] {
-			rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: new(false)})
-		}
 	}
 	encoded, err := proto.Marshal(&rpc)
 	if err != nil || len(encoded) == 0 {

@@ -112,7 +112,7 @@ func (w *writer) serve(ctx context.Context, s network.Stream) {
 func (w *writer) subscriptions() []byte {
 	w.out.peer.host.mu.Lock()
 	defer w.out.peer.host.mu.Unlock()
-	return w.out.topics.announcement(nil)
+	return w.out.topics.announcement()
 }
 
 // write reports whether s is still usable.
