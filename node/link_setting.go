@@ -3,8 +3,6 @@
 package node
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -16,31 +14,9 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// maxLinkFile limits the file of a link, in bytes.
-const maxLinkFile = 64 << 10
-
-// readLink parses the setting network.link, which is a link or @FILE.
-func readLink(setting string) (invite.Link, error) {
-	file, isFile := strings.CutPrefix(setting, "@")
-	if !isFile {
-		return invite.ParseLink(setting)
-	}
-	text, err := input.ReadFile(file, maxLinkFile)
-	if err == nil {
-		return invite.ParseLink(string(text))
-	}
-	if _, notAnInvite := invite.Parse(file); notAnInvite == nil { // the error about the file would quote the secret
-		return invite.ParseLink(file)
-	}
-	if _, notALink := invite.ParseLink(file); notALink == nil {
-		return invite.Link{}, errors.New("@ must be followed by a file name, not by the link: remove the @")
-	}
-	return invite.Link{}, fmt.Errorf("cannot be read: %w; write the output of 'p2pnode link' to that file", err)
-}
-
 // link returns the contents of Link, or nil if it is empty or not valid, which Validate reports.
 func (c *NetworkConfig) link() *invite.Link {
-	link, err := readLink(c.Link)
+	link, err := input.Link(c.Link)
 	if err != nil {
 		return nil
 	}
@@ -103,7 +79,7 @@ func (v *validator) link(c *NetworkConfig) {
 		return
 	}
 	const field, value = "network.link", "…" // it may be an invite, which is a secret
-	link, err := readLink(c.Link)
+	link, err := input.Link(c.Link)
 	if err != nil {
 		v.faults = append(v.faults, Fault{Field: field, Value: value, Want: err.Error(), Err: err})
 		return

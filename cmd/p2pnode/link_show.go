@@ -3,14 +3,11 @@ package main
 // This file holds 'link --show'.
 
 import (
-	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
-
-const maxLinkFile = 256 << 10 // as much as invite.ParseLink searches
 
 // linkContents is the JSON form of 'link --show'.
 type linkContents struct {
@@ -33,9 +30,9 @@ func (a *app) inspectLink(text string, args []string) error {
 		return node.NewError(node.CodeBadUsage, nil, "--show takes one link, and no topic",
 			"put quotes around a text with spaces")
 	}
-	link, err := readLink(text)
+	link, err := input.Link(text)
 	if err != nil {
-		return err
+		return node.NewError(node.CodeBadUsage, err, "--show: "+err.Error(), "")
 	}
 	contents := contentsOf(link)
 	if a.json {
@@ -43,23 +40,6 @@ func (a *app) inspectLink(text string, args []string) error {
 	}
 	a.printLinkContents(contents)
 	return nil
-}
-
-// readLink parses a link, or the file that @FILE names.
-func readLink(text string) (invite.Link, error) {
-	if file, ok := strings.CutPrefix(text, "@"); ok {
-		content, err := input.ReadFile(file, maxLinkFile)
-		if err != nil {
-			return invite.Link{}, node.NewError(node.CodeBadUsage, err, "cannot read the link: "+err.Error(),
-				"give the link itself without @, or a file that holds it")
-		}
-		text = string(content)
-	}
-	link, err := invite.ParseLink(text)
-	if err != nil {
-		return invite.Link{}, node.NewError(node.CodeBadUsage, err, err.Error(), "")
-	}
-	return link, nil
 }
 
 func contentsOf(link invite.Link) linkContents {
