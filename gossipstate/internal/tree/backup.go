@@ -45,7 +45,7 @@ func (t *Tree) sendBackups(now time.Time) {
 func (t *Tree) backUp(m *kept, now time.Time) {
 	m.backedUp = true
 	for i, l := range t.links {
-		if i < Fanout && !t.node.Limited(l.peer) {
+		if i < len(t.floodLinks()) && !t.node.Limited(l.peer) {
 			t.send(l, m)
 		} else {
 			t.listRecent(l, now)

@@ -86,13 +86,14 @@ func (t *Tree) lender(now time.Time) *route {
 // nearestWriter returns the tree of the nearest preferred peer that has just used it, or nil.
 func (t *Tree) nearestWriter() (nearest *route) {
 	var least time.Duration
-	for _, l := range t.preferred() {
+	for _, l := range t.floodLinks() {
 		r := t.routes[l.peer.Short()]
-		if !l.measured || !r.attached() || len(r.messages) == 0 {
+		roundTrip, measured := l.flow.RoundTrip()
+		if !measured || !r.attached() || len(r.messages) == 0 {
 			continue
 		}
-		if nearest == nil || l.least < least {
-			nearest, least = r, l.least
+		if nearest == nil || roundTrip < least {
+			nearest, least = r, roundTrip
 		}
 	}
 	return nearest
@@ -147,9 +148,9 @@ func (t *Tree) borrowedLinks(via wire.ShortID, now time.Time) []*link {
 	}
 	switch {
 	case r == nil:
-		return t.preferred()
+		return t.floodLinks()
 	case !r.attached():
-		return slices.Concat(t.preferred(), r.children)
+		return slices.Concat(t.floodLinks(), r.children)
 	}
 	return slices.Concat(r.parents, r.children)
 }

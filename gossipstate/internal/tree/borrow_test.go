@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/flow"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -105,18 +106,18 @@ func TestANewLinkCarriesNoDuplicatesOfBorrowedMessages(t *testing.T) {
 }
 
 func TestOnlyALongQueueIsOverload(t *testing.T) {
-	for _, delay := range []time.Duration{slack / 2, slack * 2} {
+	for _, delay := range []time.Duration{flow.Slack / 2, flow.Slack * 2} {
 		n := newNetwork(2)
 		n.connect(0, 1)
 		n.write(0, time.Second)
 		n.members[1].frozen = true
 		m := n.members[0]
-		for range 10 * askEvery {
+		for range 10 * flow.AskEvery {
 			n.write(0, delay)
-			m.Receive(n.members[1].id, &wire.PushFrame{Ack: m.links[0].asked}, n.now)
+			m.Receive(n.members[1].id, &wire.PushFrame{Ack: m.links[0].flow.Asked}, n.now)
 		}
 		require.InEpsilon(t, delay, m.Queueing(n.now), 0.5)
-		require.Equal(t, delay > slack, m.Overload(n.now) > 0)
+		require.Equal(t, delay > flow.Slack, m.Overload(n.now) > 0)
 	}
 }
 
@@ -129,15 +130,15 @@ func TestOverloadLastsUntilTheQueueHasDrained(t *testing.T) {
 	overloadedAfter := func(delay time.Duration) bool {
 		for end := n.now.Add(8 * time.Second); n.now.Before(end); {
 			n.write(0, delay)
-			m.Receive(n.members[1].id, &wire.PushFrame{Ack: m.links[0].asked}, n.now)
+			m.Receive(n.members[1].id, &wire.PushFrame{Ack: m.links[0].flow.Asked}, n.now)
 		}
 		return m.Overload(n.now) > 0
 	}
-	require.False(t, overloadedAfter(slack))
-	require.True(t, overloadedAfter(2*slack))
-	require.True(t, overloadedAfter(slack))
-	require.False(t, overloadedAfter(drained/2))
-	require.False(t, overloadedAfter(slack))
+	require.False(t, overloadedAfter(flow.Slack))
+	require.True(t, overloadedAfter(2*flow.Slack))
+	require.True(t, overloadedAfter(flow.Slack))
+	require.False(t, overloadedAfter(flow.Drained/2))
+	require.False(t, overloadedAfter(flow.Slack))
 }
 
 // waitForCPU makes every member report a wait for a CPU.

@@ -71,7 +71,7 @@ func (t *Tree) announce(now time.Time) {
 		return
 	}
 	t.announceAt, t.unannounced = time.Time{}, 0
-	groups := [2][]*link{t.preferred(), t.links[len(t.preferred()):]}
+	groups := [2][]*link{t.floodLinks(), t.links[len(t.floodLinks()):]}
 	for range groups {
 		t.group = 1 - t.group
 		links, turn, listed := groups[t.group], &t.latestInGroup[t.group], 0
@@ -123,7 +123,7 @@ func (t *Tree) takeHaves(l *link, haves []wire.PushVersion, now time.Time) {
 	if len(haves) == 0 {
 		return
 	}
-	delay := max(l.queueing, t.Queueing(now)) + t.node.Load.Lag(now)
+	delay := max(l.flow.Queueing, t.Queueing(now)) + t.node.Load.Lag(now)
 	due := now.Add(min(GraftAfter+graftDelays*delay, maxGraftWait))
 	for _, have := range haves {
 		if t.lacks(have) && len(l.missing) < wire.MaxFrameItems {

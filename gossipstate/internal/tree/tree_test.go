@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/flow"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/testnet/puretest"
 )
@@ -405,13 +406,13 @@ func TestLateAcknowledgementsOfAMinoritySlowNothingDown(t *testing.T) {
 	for _, late := range n.members[1+Fanout/2:] { // half of the preferred links, and all others
 		late.frozen = true
 	}
-	for range 3 * askEvery {
-		n.write(0, 2*fullAfter)
+	for range 3 * flow.AskEvery {
+		n.write(0, 2*flow.FullAfter)
 		for _, l := range m.links[Fanout/2:] {
-			m.Receive(l.peer, &wire.PushFrame{Ack: l.asked}, n.now)
+			m.Receive(l.peer, &wire.PushFrame{Ack: l.flow.Asked}, n.now)
 		}
 	}
-	require.Positive(t, m.links[Fanout-1].queueing-slack)
+	require.Positive(t, m.links[Fanout-1].flow.Queueing-flow.Slack)
 	require.Zero(t, m.Queueing(n.now))
 	require.Zero(t, m.node.Load.Grace())
 }
@@ -421,14 +422,14 @@ func TestLateAcknowledgementsShowFullLinksUnlessTheNodeIsShortOfCPU(t *testing.T
 		n := newNetwork(3)
 		n.connect(0, 1)
 		n.connect(0, 2)
-		for range askEvery {
+		for range flow.AskEvery {
 			n.write(0, 10*time.Millisecond)
 		}
 		n.write(0, 0)
-		m, late := n.members[0], n.now.Add(2*fullAfter)
+		m, late := n.members[0], n.now.Add(2*flow.FullAfter)
 		m.node.Load.Queued(lag, late)
 		for _, l := range m.links {
-			m.Receive(l.peer, &wire.PushFrame{Ack: l.asked}, late)
+			m.Receive(l.peer, &wire.PushFrame{Ack: l.flow.Asked}, late)
 		}
 		require.Equal(t, lag == 0, m.node.Load.Grace() > 0, "lag %v", lag)
 	}

@@ -1,0 +1,182 @@
+// Package flow measures the round trips of push links, and decides when a link may send. It is pure, and knows neither routes nor messages.
+//
+// A link sends at once unless its topic is busy and an acknowledgement is overdue. The time by which round trips exceed the least one is
+// spent in the queues of the network and of both nodes. The link rests for the part of it above Slack, so that more messages share a frame.
+package flow
+
+import (
+	"slices"
+	"time"
+)
+
+// None of these depends on the distance, except firstRoundTrip and AskTimeout, which must exceed a round trip.
+const (
+	// AskEvery is how many frames share one acknowledgement while the link does not rest (guess).
+	AskEvery = 16
+	// askAfter is the time after which a link of a busy topic asks, however few frames it has sent.
+	askAfter = AskTimeout / 2
+	// askBytes is the size of updates from which every frame asks for one (guess).
+	askBytes = 2 << 10
+	// AskTimeout is the time after which an acknowledgement counts as lost (guess).
+	AskTimeout = 2 * time.Second
+	// firstRoundTrip is assumed until one has been measured (guess).
+	firstRoundTrip = 100 * time.Millisecond
+
+	// jitter is by how much round trips vary without any queue (guess).
+	jitter = 3 * time.Millisecond
+	// Slack is the queueing delay that causes no rest. A busy machine that keeps up stays below it (measured).
+	Slack = 120 * time.Millisecond
+	// Drained ends an overload. Once the median delay has exceeded Slack, all of it causes rests, until it has been below Drained for
+	// drainedFor. Otherwise every hop of an overloaded network would keep a queue of Slack (measured).
+	Drained    = 30 * time.Millisecond
+	drainedFor = time.Second
+	// maxSample is the most that one acknowledgement counts as queueing, and so the longest rest between two frames (guess).
+	maxSample = 500 * time.Millisecond
+	// FullAfter is the queueing delay that shows a full network if most sampled links have it (guess).
+	FullAfter = 500 * time.Millisecond
+	// evidenceFor is how long after a request its late acknowledgement shows that (guess).
+	evidenceFor = 5 * time.Second
+)
+
+// Link holds the measurements of one link. The zero value is a new link.
+type Link struct {
+	Asked    uint64        // the number of the latest request for an acknowledgement
+	Queueing time.Duration // the mean excess of round trips over the least one
+
+	askedAt  time.Time // zero once the acknowledgement has arrived
+	probedAt time.Time // of the latest request
+	unasked  int       // frames with changes since then
+	sentAt   time.Time // of the latest changes
+	measured bool
+	least    time.Duration // round trip
+	latest   time.Duration // excess over least
+}
+
+// RoundTrip returns the round trip without queues. ok is false until an acknowledgement has arrived.
+func (l *Link) RoundTrip() (least time.Duration, ok bool) { return l.least, l.measured }
+
+// Sent records a frame with changes.
+func (l *Link) Sent(now time.Time) {
+	l.sentAt = now
+	l.unasked++
+}
+
+// Ask records a request for an acknowledgement, and returns its number.
+func (l *Link) Ask(now time.Time) uint64 {
+	l.Asked++
+	l.askedAt, l.probedAt, l.unasked = now, now, 0
+	return l.Asked
+}
+
+func (l *Link) overdue(tolerated time.Duration, now time.Time) bool {
+	expected := firstRoundTrip + tolerated
+	if l.measured {
+		expected = l.least + tolerated
+	}
+	waited := now.Sub(l.askedAt)
+	return waited > expected && waited < AskTimeout
+}
+
+// Meter judges the load of the network on one topic.
+type Meter struct {
+	// Sample holds the links by which it judges. A few peers must not be able to choose them.
+	Sample []*Link
+
+	queuedAt     time.Time // when a link last had a queue
+	overloadedAt time.Time // see Drained
+}
+
+// Acknowledged records an acknowledgement on l, and reports whether it shows that the network is full.
+func (m *Meter) Acknowledged(l *Link, number uint64, now time.Time) (full bool) {
+	if number != l.Asked || l.askedAt.IsZero() {
+		return false
+	}
+	took := now.Sub(l.askedAt)
+	if !l.measured || took < l.least {
+		l.measured, l.least = true, took
+	}
+	queued := took - l.least
+	l.least += min(queued, maxSample) / 256    // the path may have become longer
+	sample := min(queued, l.latest, maxSample) // one retransmission or one pause is not a queue
+	l.Queueing += (sample - l.Queueing) / 4
+	l.latest, l.askedAt = queued, time.Time{}
+	if queued > m.tolerated(now) {
+		m.queuedAt = now
+	}
+	if m.Queueing(now) > max(m.tolerated(now), Drained) {
+		m.overloadedAt = now
+	}
+	return queued >= FullAfter && m.mostLinksLate(now)
+}
+
+// mostLinksLate reports whether acknowledgements are late on most sampled links. A minority cannot fake that.
+func (m *Meter) mostLinksLate(now time.Time) bool {
+	late := 0
+	for _, l := range m.Sample {
+		awaited := !l.askedAt.IsZero() && now.Sub(l.askedAt) >= l.least+FullAfter
+		if now.Sub(l.probedAt) < evidenceFor && (awaited || l.latest >= FullAfter) {
+			late++
+		}
+	}
+	return late > max(1, len(m.Sample)/2)
+}
+
+// Queueing returns the median time that frames spend in queues, over the sampled links that are in use.
+func (m *Meter) Queueing(now time.Time) time.Duration {
+	const usualSample = 8 // up to this size, the slice stays on the stack
+	all := make([]time.Duration, 0, usualSample)
+	for _, l := range m.Sample {
+		if now.Sub(l.probedAt) < AskTimeout {
+			all = append(all, max(l.Queueing-jitter, 0))
+		}
+	}
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return all[(len(all)-1)/2]
+}
+
+// Overload returns the part of Queueing that a network which keeps up does not have.
+func (m *Meter) Overload(now time.Time) time.Duration {
+	return max(m.Queueing(now)-m.tolerated(now), 0)
+}
+
+// tolerated returns the queueing delay that causes no rest at present.
+func (m *Meter) tolerated(now time.Time) time.Duration {
+	if now.Sub(m.overloadedAt) < drainedFor {
+		return jitter
+	}
+	return Slack
+}
+
+// SendAt returns when l may send changes of a busy topic, unless an acknowledgement arrives first.
+func (m *Meter) SendAt(l *Link, now time.Time) time.Time {
+	tolerated := m.tolerated(now)
+	if l.overdue(tolerated, now) {
+		return l.askedAt.Add(AskTimeout)
+	}
+	return l.sentAt.Add(max(l.Queueing-tolerated, 0))
+}
+
+// Frame describes a frame that is about to be sent.
+type Frame struct {
+	HasChanges, HasAnnouncements bool
+	Bytes                        int  // of the changes
+	Busy                         bool // its topic is
+}
+
+// WantsAck reports whether f should request an acknowledgement on l.
+func (m *Meter) WantsAck(l *Link, f Frame, now time.Time) bool {
+	switch {
+	case now.Sub(l.askedAt) < AskTimeout: // one is awaited
+		return false
+	case !f.HasChanges: // all changes may use one link, which must not decide the median alone
+		return f.HasAnnouncements && now.Sub(m.queuedAt) < AskTimeout
+	case !l.measured, l.unasked >= AskEvery, f.Bytes > askBytes:
+		return true
+	case max(l.latest, l.Queueing) > m.tolerated(now):
+		return true
+	}
+	return f.Busy && now.Sub(l.probedAt) >= askAfter
+}
