@@ -14,10 +14,11 @@ import (
 // outcomePage is one key of an outcome record.
 type outcomePage struct {
 	head   outcomeHead // of page 0
-	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list, or shares
+	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list, or cells, or shares
 	runs   []Run
 	worker ID
 	input  []byte
+	cells  RangeSet
 	shares []uint64
 	sum    pageSum
 	bytes  int

@@ -11,7 +11,7 @@ import (
 // maxOutcomePages bounds the keys of one outcome record. They hold MaxRoom and MaxList.
 const maxOutcomePages = 2048
 
-// outcomeHead is page 0 of an outcome record. The other pages hold results in the form of an End, or runs, or items, or shares.
+// outcomeHead is page 0 of an outcome record. The other pages hold results in the form of an End, or runs, items, cells or shares.
 type outcomeHead struct {
 	done    uint64 // nonces searched
 	results uint64 // in the other pages
@@ -19,7 +19,7 @@ type outcomeHead struct {
 	waived  bool
 
 	// These are set in an exec job and, except round, in a search that saves its progress.
-	cells   RangeSet // that are done; the runs in the other pages stand for those of a list
+	cells   RangeSet // that are done; those of a list or a search are in the other pages
 	round   uint64
 	partial bool    // the job goes on
 	pages   int     // besides this one
@@ -127,12 +127,14 @@ func decodeOutcomePage(value []byte) (page outcomePage, err error) {
 	var v struct {
 		outcomeRunsJSON
 		inputJSON
-		outcomeSharesJSON
+		savedPageJSON
 	}
 	switch err = decode(value, MaxValue, &v); {
 	case err != nil:
 	case len(v.Input) > 0:
 		page.input = v.Input
+	case v.Cells != "":
+		page.cells, err = ParseRangeSet(v.Cells, MaxValue/2)
 	case v.Shares != "":
 		page.shares, err = decodeShares(v.Shares)
 	case len(v.Runs) == 0:

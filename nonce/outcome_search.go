@@ -9,8 +9,11 @@ import (
 	"time"
 )
 
-// sharesPerPage keeps a page within MaxValue even if each share takes ten bytes, and a third more in base64.
-const sharesPerPage = 4096
+// These keep a page within MaxValue. The cells of one worker can alternate with those of others, so they may need several pages.
+const (
+	sharesPerPage   = 4096 // of up to ten bytes, and a third more in base64
+	cellRunsPerPage = 2048
+)
 
 // savedProgress is the union of the partial records of a search.
 type savedProgress struct {
@@ -19,8 +22,10 @@ type savedProgress struct {
 	waived bool
 }
 
-type outcomeSharesJSON struct {
-	Shares string `json:"shares"`
+// savedPageJSON is a page with one of these fields.
+type savedPageJSON struct {
+	Cells  string `json:"cells,omitempty"`
+	Shares string `json:"shares,omitempty"`
 }
 
 // PartialOutcome returns the pages of the record with which heir keeps what departed, whose keys are about to go, has contributed to a
@@ -39,26 +44,29 @@ func (b *Board) PartialOutcome(id JobID, heir, departed ID, workers []Worker, no
 	if r == nil || r.done.Empty() && len(r.verified) == 0 && !r.outcome.partial {
 		return nil, true
 	}
-	h := outcomeHead{partial: true, cells: j.saved.cells}
+	cells := j.saved.cells
 	if !r.disregarded {
-		h.cells = h.cells.Union(r.done.intersect(j.done))
+		cells = cells.Union(r.done.intersect(j.done))
 	}
 	if submitter := j.workers[j.submitter]; submitter != nil && heir != j.submitter {
-		h.cells = h.cells.Subtract(submitter.outcome.cells) // those last as long as the job
+		cells = cells.Subtract(submitter.outcome.cells) // those last as long as the job
 	}
 	found := uniqueResults(slices.Concat(j.saved.found, r.verified))
-	pages = resultPages(found)
+	h := outcomeHead{partial: true, results: uint64(len(found))}
+	var shares []uint64
 	if j.needsProof(heir) {
-		var shares []uint64
-		h.cells, shares = j.provable(h.cells, r)
-		for page := range slices.Chunk(shares, sharesPerPage) {
-			pages = append(pages, encode(outcomeSharesJSON{encodeShares(page)}))
-		}
+		cells, shares = j.provable(cells, r)
 	} else {
 		h.waived = j.proofKind() == ProofWaived
 	}
-	h.done, h.results = j.cells.Numbers(h.cells), uint64(len(found))
-	h.pages, h.sum = len(pages), sumOfPages(pages)
+	pages = resultPages(found)
+	for runs := range slices.Chunk(cells.runs, cellRunsPerPage) {
+		pages = append(pages, encode(savedPageJSON{Cells: NewRangeSet(runs...).String()}))
+	}
+	for page := range slices.Chunk(shares, sharesPerPage) {
+		pages = append(pages, encode(savedPageJSON{Shares: encodeShares(page)}))
+	}
+	h.done, h.pages, h.sum = j.cells.Numbers(cells), len(pages), sumOfPages(pages)
 	return encodeOutcome(h, pages), true
 }
 
@@ -82,12 +90,17 @@ func (j *job) provable(cells RangeSet, r *record) (proved RangeSet, shares []uin
 	return proved, slices.Compact(shares)
 }
 
-// checkPartialSearch verifies a partial record of a search. Its shares must pass the tests for those of a worker. The shares in known
-// are not hashed again.
+// checkPartialSearch adds to a partial record of a search the cells in its pages, and verifies it. Its shares must pass the tests for
+// those of a worker. The shares in known are not hashed again.
 func (j *job) checkPartialSearch(o *outcome, known []uint64) error {
 	if !j.def.SavesProgress {
 		return refuse(Malformed, "the job does not allow partial outcomes")
 	}
+	var runs []Range
+	for _, page := range o.body {
+		runs = append(runs, page.cells.runs...)
+	}
+	o.cells = NewRangeSet(runs...)
 	if err := j.holds("outcome", o.cells); err != nil || !j.needsProof(o.owner) {
 		return err
 	}

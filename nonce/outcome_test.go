@@ -54,12 +54,12 @@ func TestPartialOutcomeOfAnotherNodeNeedsShares(t *testing.T) {
 	claimed := cells(0, 10)
 	savesProgress := func(j *Job) { j.SavesProgress = true }
 	publish := func(x *shareTable, owner byte, shares ...[]uint64) error {
-		var pages [][]byte
+		pages := [][]byte{encode(savedPageJSON{Cells: claimed.String()})}
 		for _, page := range shares {
-			pages = append(pages, encode(outcomeSharesJSON{encodeShares(page)}))
+			pages = append(pages, encode(savedPageJSON{Shares: encodeShares(page)}))
 		}
 		var err error
-		for n, page := range encodeOutcome(outcomeHead{partial: true, cells: claimed, pages: len(pages), sum: sumOfPages(pages)}, pages) {
+		for n, page := range encodeOutcome(outcomeHead{partial: true, pages: len(pages), sum: sumOfPages(pages)}, pages) {
 			err = x.apply(owner, Key{Part: PartOutcome, Segment: n}, page)
 		}
 		return err
@@ -91,4 +91,25 @@ func TestPartialOutcomeOfAnotherNodeNeedsShares(t *testing.T) {
 	require.NoError(t, publish(x, 9), "the submitter needs none")
 	require.EqualValues(t, 2000, x.progress().Done)
 	require.Error(t, publish(newShareTable(t), 1, valid), "a submitter of an older release would never see the job end")
+}
+
+func TestPartialOutcomeHoldsCellsThatAlternateWithAnotherWorkers(t *testing.T) {
+	const count, perSegment = 32768, 1024
+	x := newTable(t, all, func(j *Job) { j.Range, j.Cell, j.SavesProgress = Range{Start: 1000, End: 1000 + count}, 1, true })
+	for n := range uint64(count / perSegment) {
+		var even []Range
+		for c := n * perSegment; c < (n+1)*perSegment; c += 2 {
+			even = append(even, Range{Start: c, End: c + 1})
+		}
+		x.done(1, int(n), NewRangeSet(even...))
+	}
+	pages, applies := x.b.PartialOutcome(x.job, id(9), id(1), nil, x.now)
+	require.True(t, applies)
+	for n, page := range pages {
+		x.say(9, Key{Part: PartOutcome, Segment: n}, page)
+	}
+	for n := range count / perSegment {
+		x.say(1, Key{Part: PartDone, Segment: n}, nil)
+	}
+	require.EqualValues(t, count/2, x.progress().Done)
 }
