@@ -3,7 +3,6 @@ package main
 // This file holds 'link --show'.
 
 import (
-
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
