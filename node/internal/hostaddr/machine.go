@@ -60,7 +60,7 @@ func (m *Machine) view() view {
 		m.readAt = time.Now()
 		m.refresh()
 	}
-	return view{m.locals, sourceFor}
+	return view{m.locals, SourceFor}
 }
 
 // refresh keeps the previous addresses if it fails. It reads the interfaces only after a change, because that takes
@@ -97,9 +97,9 @@ func readLocals() ([]local, error) {
 	return append(ipv4, ipv6...), err
 }
 
-// sourceFor returns the local address of the route to an IP address. It connects a UDP socket, which sends no packet. The local
+// SourceFor returns the local address of the route to an IP address. It connects a UDP socket, which sends no packet. The local
 // address of a real connection does not serve: QUIC reports a wildcard, and an inbound connection may have arrived at a floating IP.
-func sourceFor(to netip.Addr) netip.Addr {
+func SourceFor(to netip.Addr) netip.Addr {
 	const anyPort = 9
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, anyPort)))
 	if err != nil {
