@@ -364,6 +364,7 @@ func (c *cluster) equal(nodes ...*node) bool {
 			require.NoError(c.t, err)
 			d, err := topic.Digest(context.Background())
 			require.NoError(c.t, err)
+			d.Disputed = false // this compares the copies; a dispute is local, and may outlast their convergence
 			if i == 0 {
 				first = d
 			} else if d != first {
