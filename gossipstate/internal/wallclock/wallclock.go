@@ -122,15 +122,11 @@ func (g *Guard) Judge(now Reading) Verdict {
 	return v
 }
 
-// correction returns what to add to an expiry that was computed from the wall clock. One neighbour, or a step that no
-// neighbour has judged yet, does not show which clock is wrong. The later one then counts, so that no key expires
-// early.
+// correction returns what to add to an expiry that was computed from the wall clock. It is never negative: after a restart,
+// a fast clock would hide the key until it had been compared again.
 func (g *Guard) correction() time.Duration {
-	switch {
-	case g.offset.Abs() < g.limit:
+	if g.offset.Abs() < g.limit {
 		return 0
-	case g.outvoted:
-		return -g.offset
 	}
 	return max(0, -g.offset)
 }

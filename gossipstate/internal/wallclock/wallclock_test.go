@@ -53,7 +53,7 @@ func correctionAt(g *Guard, now Reading) time.Duration {
 	return add
 }
 
-func TestExpiryMovesEarlierOnlyIfSeveralNeighboursAgree(t *testing.T) {
+func TestExpiryMovesOnlyLater(t *testing.T) {
 	for _, c := range []struct {
 		ahead      time.Duration
 		neighbours int
@@ -61,7 +61,7 @@ func TestExpiryMovesEarlierOnlyIfSeveralNeighboursAgree(t *testing.T) {
 	}{
 		{time.Second, 2, 0},
 		{-time.Hour, 1, time.Hour}, {-time.Hour, 2, time.Hour},
-		{time.Hour, 1, 0}, {time.Hour, 2, -time.Hour},
+		{time.Hour, 1, 0}, {time.Hour, 2, 0},
 	} {
 		g := New(time.Minute, checkWithin, start)
 		g.Compared(c.ahead, c.neighbours, at(0, 0))
