@@ -13,11 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestDialledPeersArePingedWhenAnAddressGoes(t *testing.T) {
-	var moved atomic.Bool
+func TestNewAddressCausesPingsAndALostOneClosesConnections(t *testing.T) {
+	var gained, moved atomic.Bool
 	interfaces := NewInterfaces(func() ([]multiaddr.Multiaddr, error) {
 		if moved.Load() {
 			return nil, nil
+		}
+		if gained.Load() {
+			return []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/127.0.0.1"), multiaddr.StringCast("/ip4/10.8.0.2")}, nil
 		}
 		return []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/127.0.0.1")}, nil
 	})
@@ -47,7 +50,11 @@ func TestDialledPeersArePingedWhenAnAddressGoes(t *testing.T) {
 
 	notify()
 	require.Empty(t, pinged)
-	moved.Store(true)
+	gained.Store(true)
 	notify()
 	<-pinged
+	require.NotEmpty(t, laptop.Network().Conns())
+	moved.Store(true)
+	notify()
+	require.Empty(t, laptop.Network().Conns())
 }
