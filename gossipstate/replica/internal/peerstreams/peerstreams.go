@@ -128,7 +128,7 @@ func (h *Host) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID) (ne
 }
 
 // openOnNewest makes a second attempt to open a stream to a peer that has written, because pubsub makes none. The host
-// may have chosen a dead connection, or waited in vain for identify. For any other peer it returns firstErr.
+// may have chosen a dead connection, or timed out waiting for identify. For any other peer it returns firstErr.
 func (h *Host) openOnNewest(ctx context.Context, p peer.ID, firstErr error) (network.Stream, error) {
 	var in *inbound
 	h.mu.Lock()
