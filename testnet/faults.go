@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -71,7 +70,7 @@ func ActiveFaults(o Options) (Faults, error) {
 func (l layout) faults(p plan) Faults {
 	f := p.Faults
 	for _, n := range p.Nodes {
-		if proc, err := readPID(l.pid(n.Name)); err == nil && proc.paused() {
+		if proc, err := l.process(n.Name); err == nil && proc.paused() {
 			f.Paused = append(f.Paused, n.Name)
 		}
 	}
@@ -188,30 +187,32 @@ func (l layout) writeRules(p plan) error {
 	return nil
 }
 
-// Pause stops a node's process with SIGSTOP, as a long garbage collection or a suspended machine would.
-func Pause(ctx context.Context, o Options, name string) error { return o.signal(ctx, name, sigStop) }
+// Pause stops a node's process with SIGSTOP, as a long garbage collection or a suspended machine would. It fails on Windows.
+func Pause(ctx context.Context, o Options, name string) error { return o.setPaused(ctx, name, true) }
 
 // Resume continues a paused node.
-func Resume(ctx context.Context, o Options, name string) error { return o.signal(ctx, name, sigCont) }
+func Resume(ctx context.Context, o Options, name string) error { return o.setPaused(ctx, name, false) }
 
-// signal sends sigStop or sigCont to a node, and waits until it has taken effect.
-func (o Options) signal(ctx context.Context, name string, sig syscall.Signal) error {
+// setPaused pauses or resumes a node, and records that in its home.
+func (o Options) setPaused(ctx context.Context, name string, paused bool) error {
 	return o.withPlan(ctx, func(l layout, _ plan) error {
 		if _, _, err := l.find(name); err != nil {
 			return err
 		}
-		proc, err := readPID(l.pid(name))
+		proc, err := l.process(name)
 		if err == nil {
-			err = proc.signal(sig)
+			err = proc.setPaused(paused)
 		}
-		if errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrProcessDone) {
+		if errors.Is(err, os.ErrProcessDone) {
 			return node.NewError(node.CodeBadUsage, err, name+" is not running", "start it with 'p2pnode testnet restart"+l.nameFlag()+" "+name+"'")
 		}
-		ctx, cancel := o.withDeadline(ctx)
-		defer cancel()
-		for ; err == nil && proc.alive() && proc.paused() != (sig == sigStop); err = ctx.Err() {
-			time.Sleep(pollProcess)
+		if err != nil {
+			return err
 		}
-		return err
+		marker := filepath.Join(proc.home, pausedFile)
+		if paused {
+			return os.WriteFile(marker, nil, 0o600)
+		}
+		return os.RemoveAll(marker)
 	})
 }

@@ -182,7 +182,7 @@ func (h *honest) watchHealth() *healthWatch {
 	}
 	for _, observer := range h.names {
 		var err error
-		w.processes[observer], err = readPID(h.n.l.pid(observer))
+		w.processes[observer], err = h.n.l.process(observer)
 		require.NoError(h.n.t, err)
 		h.n.background(func(ctx context.Context) error {
 			for tr, err := range h.clients[observer].WatchMembers(ctx) {

@@ -313,7 +313,7 @@ func (n testNet) watchMemory() *memoryWatch {
 	w := &memoryWatch{n: n, names: n.names(), began: time.Now(), peaks: map[string]*privatePeak{}}
 	w.look("before")
 	for _, name := range w.names {
-		p, err := readPID(n.l.pid(name))
+		p, err := n.l.process(name)
 		require.NoError(n.t, err)
 		w.peaks[name] = watchPrivatePeak(n.t, p.pid)
 	}
@@ -327,7 +327,7 @@ func (w *memoryWatch) look(when string) {
 	w.own = map[string]int{}
 	fmt.Fprintf(&w.table, "%-9s %6.0f s", when, time.Since(w.began).Seconds())
 	for _, name := range w.names {
-		p, err := readPID(w.n.l.pid(name))
+		p, err := w.n.l.process(name)
 		require.NoError(w.n.t, err)
 		now[name], w.own[name] = residentKiB(w.n.t, p.pid), statusKiB(w.n.t, p.pid, "RssAnon:")
 		fmt.Fprintf(&w.table, "%7.1f", float64(now[name])/1024)

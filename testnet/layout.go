@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/rogpeppe/go-internal/robustio"
+
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -67,7 +69,6 @@ func (l layout) lockFile() string     { return l.dir + ".lock" }
 func (l layout) portsLock() string    { return filepath.Join(l.root, "ports.lock") }
 func (l layout) file() string         { return filepath.Join(l.dir, "testnet.json") }
 func (l layout) home(n string) string { return filepath.Join(l.dir, n) }
-func (l layout) pid(n string) string  { return filepath.Join(l.dir, n, "pid") }
 func (l layout) log(n string) string  { return filepath.Join(l.dir, n, "log") }
 func (l layout) exists() bool         { _, err := os.Stat(l.dir); return err == nil }
 
@@ -102,11 +103,11 @@ func (l layout) remove() error {
 		if !f.IsDir() {
 			continue
 		}
-		if err := os.RemoveAll(l.home(f.Name())); err != nil {
+		if err := robustio.RemoveAll(l.home(f.Name())); err != nil {
 			return err
 		}
 	}
-	return os.RemoveAll(l.dir)
+	return robustio.RemoveAll(l.dir)
 }
 
 // socket is the path of the node's API.
@@ -121,7 +122,7 @@ func (l layout) socket(n string) string {
 // plan is what testnet.json holds: what stays the same while nodes come and go.
 type plan struct {
 	Nodes  []planned `json:"nodes"`
-	Faults Faults    `json:"faults,omitzero"` // without Paused, which the kernel knows
+	Faults Faults    `json:"faults,omitzero"` // without Paused, which each node's home records
 	Voters int       `json:"-"`               // during Up, the first so many nodes found a consensus group
 }
 
@@ -228,26 +229,30 @@ func (l layout) takenPorts() (map[int]bool, error) {
 	return taken, nil
 }
 
-// processes are those of the testnet that live, with or without a pid file.
+// process returns the process of a node, or os.ErrProcessDone if it has none.
+func (l layout) process(name string) (process, error) { return findProcess(l.home(name)) }
+
+// processes returns the running processes of the testnet. It does not need the plan.
 func (l layout) processes() ([]process, error) {
-	ps, err := strays(l.dir)
-	if err != nil {
-		return nil, err
+	files, err := os.ReadDir(l.dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, placeError(err)
 	}
-	seen := map[process]bool{}
-	for _, p := range ps {
-		seen[p] = true
-	}
-	files, err := filepath.Glob(l.pid("*"))
-	if err != nil {
-		return nil, err
-	}
-	for _, file := range files {
-		if p, err := readPID(file); err == nil && !seen[p] && p.alive() {
-			ps = append(ps, p)
+	var running []process
+	for _, f := range files {
+		if !nodeName.MatchString(f.Name()) {
+			continue
 		}
+		p, err := l.process(f.Name())
+		if errors.Is(err, os.ErrProcessDone) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		running = append(running, p)
 	}
-	return ps, nil
+	return running, nil
 }
 
 // nameFlag is " --name NAME", or nothing when that is the default.

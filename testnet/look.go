@@ -122,7 +122,7 @@ func (l layout) node(pn planned) Node {
 	if pn.WebSocketPort != 0 && pn.ID != "" {
 		n.WebSocket = pn.webSocketAddress() + "/p2p/" + pn.ID
 	}
-	if p, err := readPID(l.pid(pn.Name)); err == nil && p.alive() {
+	if p, err := l.process(pn.Name); err == nil {
 		n.State, n.PID, n.API, n.Paused = StateSilent, p.pid, l.socket(pn.Name), p.paused()
 	}
 	return n

@@ -10,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"runtime"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -32,17 +32,10 @@ const helperEnv = "TESTNET_HELPER"
 var helpers = map[string]func(args []string) int{
 	"wait":     helpWait,
 	"stubborn": helpStubborn,
-	"headless": helpHeadless,
 	"fail":     helpFail,
 	"node":     helpNode,
 	"exec":     helpExec,
 	"up":       helpUp,
-}
-
-func init() {
-	if os.Getenv(helperEnv) == "headless" {
-		runtime.LockOSThread() // main runs on the first thread
-	}
 }
 
 func TestMain(m *testing.M) {
@@ -73,19 +66,6 @@ func helpStubborn([]string) int {
 	}
 }
 
-// helpHeadless is helpWait on other threads than the first, which has ended.
-func helpHeadless([]string) int {
-	go func() {
-		for state := ""; state != "Z"; {
-			stat, _ := os.ReadFile("/proc/self/stat")
-			state = strings.Fields(string(stat))[2]
-		}
-		os.Exit(helpWait(nil))
-	}()
-	syscall.Syscall(syscall.SYS_EXIT, 0, 0, 0) // of the thread alone
-	panic("unreachable")
-}
-
 // helpFail is a node that ends at once.
 func helpFail([]string) int {
 	fmt.Fprintln(os.Stderr, "p2pnode: error: the moon is in the wrong phase")
@@ -113,6 +93,11 @@ func helpNode(args []string) int {
 	}
 	fmt.Println(name, "bootstraps:", strings.Count(strings.Join(args, " "), "--bootstrap"))
 	fmt.Println("configured by:", slices.DeleteFunc(os.Environ(), func(e string) bool { return !strings.HasPrefix(e, "P2PNODE_") }))
+	release, err := node.LockDir(paths.Data, node.LockInfo{PID: os.Getpid(), API: "unix:" + paths.Socket})
+	if err != nil {
+		panic(err)
+	}
+	defer release()
 	os.Remove(paths.Socket) // of the life before
 	listener, err := net.Listen("unix", paths.Socket)
 	if err != nil {
@@ -170,14 +155,13 @@ func atEnd(t testing.TB, o Options) Options {
 	return o
 }
 
-// requireNoProcess looks in /proc, not in the testnet's own files.
+// requireNoProcess looks in the system's list of processes, not in the testnet's own files.
 func requireNoProcess(t testing.TB, o Options) {
 	t.Helper()
 	l, err := o.layout()
 	require.NoError(t, err)
-	ps, err := strays(l.dir)
-	require.NoError(t, err)
-	require.Empty(t, ps, "processes of %s are left", l.dir)
+	out, err := exec.Command("pgrep", "-f", "run --home "+regexp.QuoteMeta(l.dir+"/")).Output()
+	require.Equal(t, 1, exitCode(t, err), "processes of %s are left: %s", l.dir, out)
 }
 
 // helperCommand is a helper, not yet started.
@@ -190,16 +174,21 @@ func helperCommand(t *testing.T, helper string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// startHelper runs a helper, and returns when it has said its first line.
+// startHelper runs a helper with a home and a pid file of its own, and returns when it has printed its first line.
 func startHelper(t *testing.T, helper string, args ...string) process {
 	t.Helper()
 	cmd := helperCommand(t, helper, args...)
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
+	home := t.TempDir()
+	pid, err := createPIDFile(home)
+	require.NoError(t, err)
+	defer pid.Close()
+	cmd.Stdin = pid
 	require.NoError(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
 	require.NoError(t, err)
-	p, err := identify(cmd.Process.Pid)
+	_, err = fmt.Fprintln(pid, cmd.Process.Pid)
 	require.NoError(t, err)
 	waited := make(chan struct{})
 	go func() {
@@ -210,7 +199,7 @@ func startHelper(t *testing.T, helper string, args ...string) process {
 		_ = cmd.Process.Kill()
 		<-waited
 	})
-	return p
+	return process{pid: cmd.Process.Pid, home: home}
 }
 
 // real returns the options for a testnet of p2pnode with its own directory and ports. Its processes are stopped at the end of t.

@@ -13,8 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Ports of nodes lie below the range from which Linux takes ports of outgoing connections (32768-60999), so that none is
-// taken while its node is down for a restart.
+// Ports of nodes lie below the range from which outgoing connections get theirs (from 32768 on Linux, and from 49152 on macOS
+// and Windows), so that none is taken while its node is down for a restart.
 const (
 	firstPort = 20001
 	lastPort  = 31999

@@ -1,5 +1,10 @@
 package testnet
 
+// This file finds, signals and stops the processes of nodes.
+//
+// A node's standard input is its pid file, which is locked before the process starts. The system releases that lock when the process
+// ends, however it ends. The pid in a locked file is therefore the node's, and a pid in an unlocked file is never used.
+
 import (
 	"context"
 	"errors"
@@ -7,89 +12,126 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"github.com/rogpeppe/go-internal/robustio"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
 const (
-	pollProcess = 5 * time.Millisecond // a look at /proc costs some 20 us
+	pollProcess = 5 * time.Millisecond // testing a lock costs tens of microseconds
 	killWait    = 5 * time.Second      // after SIGKILL; longer only when the kernel itself hangs
+	pidWait     = 5 * time.Second      // for the pid of a process that is starting (guess)
 )
 
-// process names one process for good: a pid alone may be another's tomorrow.
+// Files in a node's home.
+const (
+	pidFile     = "pid"
+	pausedFile  = "paused" // exists from Pause until Resume or the next start
+	dataDirLock = "LOCK"   // see node.LockDir
+)
+
+// process is one run of the node in a home directory.
 type process struct {
-	pid   int
-	start uint64 // clock ticks from boot to its start, field 22 of /proc/PID/stat
-	boot  string // kernel's id of this boot
+	pid  int
+	home string
 }
 
-// identify says which process has pid now. The error is os.ErrProcessDone when none has, or only its exit code is left.
-func identify(pid int) (process, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
-		if _, err := os.Stat("/proc/self/stat"); err != nil {
-			return process{}, fmt.Errorf("cannot identify processes without /proc: %w", err)
+// createPIDFile replaces the files of the previous process in home with an empty, locked pid file.
+func createPIDFile(home string) (*os.File, error) {
+	for _, name := range []string{pidFile, pausedFile} {
+		if err := robustio.RemoveAll(filepath.Join(home, name)); err != nil {
+			return nil, err
 		}
+	}
+	f, err := os.OpenFile(filepath.Join(home, pidFile), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := hold(f); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", f.Name(), err), f.Close())
+	}
+	return f, nil
+}
+
+// findProcess returns the process of the node in home, or os.ErrProcessDone if there is none.
+func findProcess(home string) (process, error) {
+	file := filepath.Join(home, pidFile)
+	for began := time.Now(); time.Since(began) < pidWait; time.Sleep(pollProcess) {
+		pid := readPID(file)
+		held, err := isHeld(file)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return process{}, err
+		}
+		if !held {
+			return dataDirHolder(home)
+		}
+		if pid > 0 && pid == readPID(file) { // otherwise a restart has replaced the file
+			return process{pid: pid, home: home}, nil
+		}
+		// The command that starts the node has not written the pid yet, or was killed before it could.
+		if p, err := dataDirHolder(home); err == nil {
+			return p, nil
+		}
+	}
+	return process{}, fmt.Errorf("%s is locked, but names no process: find the node with 'ps', and kill it", file)
+}
+
+// readPID returns the pid in file, or 0 if it holds none.
+func readPID(file string) (pid int) {
+	text, _ := os.ReadFile(file) // a missing file holds none
+	if _, err := fmt.Sscanf(string(text), "%d\n", &pid); err != nil {
+		return 0
+	}
+	return pid
+}
+
+// dataDirHolder returns the node that has locked home as its data directory, or os.ErrProcessDone. This finds nodes without a locked
+// pid file, such as those that release 0.6 or the user started.
+func dataDirHolder(home string) (process, error) {
+	info, err := node.ReadLock(home)
+	if err != nil || info.PID <= 0 {
 		return process{}, os.ErrProcessDone
 	}
+	if info.API == "" { // a command such as init
+		return process{}, os.ErrProcessDone
+	}
+	held, err := isHeld(filepath.Join(home, dataDirLock))
 	if err != nil {
 		return process{}, err
 	}
-	// The name, in parentheses, may hold anything, so fields count from its end: state is the first, the number
-	// of threads the 18th, start time the 20th.
-	_, rest, ok := cutLast(string(stat), ")")
-	fields := strings.Fields(rest)
-	if !ok || len(fields) < 20 {
-		return process{}, fmt.Errorf("/proc/%d/stat has an unknown form", pid)
-	}
-	// The state is that of the first thread. Another one may outlive it, even SIGKILL, while the disk holds it up: until then the
-	// process keeps its locks and ports.
-	if fields[0] == "X" || fields[0] == "Z" && (fields[17] == "1" || fields[17] == "0") {
+	if !held {
 		return process{}, os.ErrProcessDone
 	}
-	start, err := strconv.ParseUint(fields[19], 10, 64)
-	if err != nil {
-		return process{}, fmt.Errorf("/proc/%d/stat: start time: %w", pid, err)
-	}
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return process{}, err
-	}
-	return process{pid: pid, start: start, boot: strings.TrimSpace(string(boot))}, nil
+	return process{pid: info.PID, home: home}, nil
 }
 
-func cutLast(s, sep string) (before, after string, found bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
-}
-
-// alive reports whether this exact process is still running.
+// alive reports whether this process is still running.
 func (p process) alive() bool {
-	now, err := identify(p.pid)
+	now, err := findProcess(p.home)
 	return err == nil && now == p
 }
 
-// paused reports whether this exact process is stopped by a signal.
+// paused reports whether Pause has stopped the process.
 func (p process) paused() bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid))
-	_, fields, _ := cutLast(string(stat), ")")
-	return err == nil && strings.HasPrefix(fields, " T") && p.alive()
+	_, err := os.Stat(filepath.Join(p.home, pausedFile))
+	return err == nil
 }
 
-// signal sends sig to this very process, or returns os.ErrProcessDone.
+// signal sends sig to this process, or returns os.ErrProcessDone.
 func (p process) signal(sig syscall.Signal) error {
-	// The handle is taken first: whatever has the pid later, it stands for the process that the check then looks at.
+	// The handle is taken before the check. On Linux and Windows it cannot come to mean another process afterwards.
 	h, err := os.FindProcess(p.pid)
-	if err != nil {
-		return err
+	if err == nil {
+		defer h.Release()
 	}
-	defer h.Release()
 	if !p.alive() {
 		return os.ErrProcessDone
+	}
+	if err != nil {
+		return err
 	}
 	return h.Signal(sig)
 }
@@ -113,10 +155,9 @@ func (p process) gone(ctx context.Context) error {
 func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 	ps = slices.DeleteFunc(slices.Clone(ps), func(p process) bool { return !p.alive() })
 	for _, p := range ps {
-		if err := p.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		if err := p.terminate(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return 0, fmt.Errorf("stop process %d: %w", p.pid, err)
 		}
-		_ = p.signal(sigCont) // it may be paused
 	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
@@ -144,58 +185,11 @@ func kill(p process) error {
 	return nil
 }
 
-// writePID records p in file, whole or not at all.
-func writePID(file string, p process) error {
-	return writeFile(file, fmt.Appendf(nil, "%d %d %s\n", p.pid, p.start, p.boot))
-}
-
-// readPID returns the process that file names. It may have ended long ago.
-func readPID(file string) (process, error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return process{}, err
-	}
-	var p process
-	if _, err := fmt.Sscanf(string(b), "%d %d %s\n", &p.pid, &p.start, &p.boot); err != nil || p.pid <= 0 {
-		return process{}, fmt.Errorf("%s is not a valid pid file", file)
-	}
-	return p, nil
-}
-
-// strays finds the processes `PROGRAM run --home DIR/...` on this machine. They include nodes without a pid file, whose parent command
-// was killed before it could write one.
-func strays(dir string) ([]process, error) {
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		return nil, err
-	}
-	var found []process
-	for _, file := range files {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			continue // ended meanwhile
-		}
-		argv := strings.Split(string(b), "\x00")
-		home := slices.Index(argv, "--home") + 1
-		if len(argv) < 2 || argv[1] != "run" || home == 0 || home == len(argv) || filepath.Dir(argv[home]) != dir {
-			continue
-		}
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if err != nil {
-			continue
-		}
-		if p, err := identify(pid); err == nil {
-			found = append(found, p)
-		}
-	}
-	return found, nil
-}
-
 // writeFile replaces file by data in one step.
 func writeFile(file string, data []byte) error {
 	tmp := file + ".tmp"
 	if err := os.WriteFile(tmp, data, 0o600); err != nil {
 		return err
 	}
-	return os.Rename(tmp, file)
+	return robustio.Rename(tmp, file)
 }

@@ -2,66 +2,36 @@ package testnet
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
-func TestIdentify(t *testing.T) {
-	self, err := identify(os.Getpid())
-	require.NoError(t, err)
-	require.True(t, self.alive())
-	require.NotZero(t, self.start)
-	require.NotEmpty(t, self.boot)
-
-	_, err = identify(1 << 30)
-	require.ErrorIs(t, err, os.ErrProcessDone)
-}
-
-func TestProcessWithAnOddNameIsIdentified(t *testing.T) {
-	self, err := os.Executable()
-	require.NoError(t, err)
-	odd := filepath.Join(t.TempDir(), "a) R 1 (b")
-	require.NoError(t, os.Symlink(self, odd))
-	cmd := helperCommand(t, "wait")
-	cmd.Path = odd
-	require.NoError(t, cmd.Start())
-	defer func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}()
-	p, err := identify(cmd.Process.Pid)
-	require.NoError(t, err)
-	require.True(t, p.alive())
-}
-
 func TestEndedProcessIsNotAliveEvenBeforeItsParentKnows(t *testing.T) {
-	cmd := helperCommand(t, "fail")
+	home := t.TempDir()
+	pid, err := createPIDFile(home)
+	require.NoError(t, err)
+	cmd := helperCommand(t, "stubborn")
+	cmd.Stdin = pid
 	require.NoError(t, cmd.Start())
-	p := process{pid: cmd.Process.Pid}
-	ctx, cancel := context.WithTimeout(t.Context(), soon)
-	defer cancel()
-	for {
-		_, err := identify(p.pid)
-		if err != nil {
-			require.ErrorIs(t, err, os.ErrProcessDone) // a zombie: Wait was not called
-			break
-		}
-		require.NoError(t, ctx.Err())
-	}
-	require.Error(t, cmd.Wait())
-}
+	defer cmd.Wait()
+	defer cmd.Process.Kill()
+	fmt.Fprintln(pid, cmd.Process.Pid)
+	require.NoError(t, pid.Close())
 
-// So it is after SIGKILL while the disk holds up a thread, which has the node's files and ports.
-func TestProcessLivesUntilItsLastThreadHasEnded(t *testing.T) {
-	p := startHelper(t, "headless")
-	require.True(t, p.alive())
+	p, err := findProcess(home)
+	require.NoError(t, err)
+	require.Equal(t, cmd.Process.Pid, p.pid)
 	require.NoError(t, kill(p))
-	require.False(t, p.alive())
+	_, err = findProcess(home)
+	require.ErrorIs(t, err, os.ErrProcessDone)
 }
 
 func TestStop(t *testing.T) {
@@ -86,22 +56,21 @@ func TestStopKillsAtOnceWhenTheContextEnds(t *testing.T) {
 	require.False(t, stubborn.alive())
 }
 
-func TestProcessThatHasThePidOfAnotherIsNotTouched(t *testing.T) {
+func TestReusedPIDIsNotSignalled(t *testing.T) {
 	foreign := startHelper(t, "wait")
-	for name, p := range map[string]process{
-		"another start": {pid: foreign.pid, start: foreign.start - 1, boot: foreign.boot},
-		"another boot":  {pid: foreign.pid, start: foreign.start, boot: "00000000-0000-0000-0000-000000000000"},
+	for name, c := range map[string]struct{ file, format string }{
+		"in the pid file":                {pidFile, "%d\n"},
+		"in the pid file of release 0.6": {pidFile, "%d 1234 00000000-0000-0000-0000-000000000000\n"},
+		"in the data directory's lock":   {dataDirLock, `{"pid":%d,"api":"off"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "pid")
-			require.NoError(t, writePID(file, p))
-			read, err := readPID(file)
-			require.NoError(t, err)
-			require.Equal(t, p, read)
-			require.False(t, read.alive())
+			stale := process{pid: foreign.pid, home: t.TempDir()}
+			require.NoError(t, writeFile(filepath.Join(stale.home, c.file), fmt.Appendf(nil, c.format, foreign.pid)))
+			_, err := findProcess(stale.home)
+			require.ErrorIs(t, err, os.ErrProcessDone)
 
-			require.NoError(t, kill(read))
-			n, err := stop(t.Context(), time.Second, []process{read})
+			require.NoError(t, kill(stale))
+			n, err := stop(t.Context(), time.Second, []process{stale})
 			require.NoError(t, err)
 			require.Zero(t, n)
 			require.True(t, foreign.alive())
@@ -109,27 +78,34 @@ func TestProcessThatHasThePidOfAnotherIsNotTouched(t *testing.T) {
 	}
 }
 
-func TestPIDFileThatIsNoneIsAnError(t *testing.T) {
-	for name, text := range map[string]string{
-		"empty": "", "pid alone": "17\n", "no number": "x 1 boot\n", "pid 0": "0 1 boot\n", "process group": "-1 1 boot\n", "cut": "17 1",
-	} {
+func TestLockedPIDFileWithoutAValidPID(t *testing.T) {
+	for name, text := range map[string]string{"empty": "", "no number": "x\n", "pid 0": "0\n", "process group": "-1\n"} {
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "pid")
-			require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-			_, err := readPID(file)
-			require.Error(t, err)
+			home := t.TempDir()
+			pid, err := createPIDFile(home)
+			require.NoError(t, err)
+			defer pid.Close()
+			fmt.Fprint(pid, text)
+			synctest.Test(t, func(t *testing.T) {
+				_, err := findProcess(home)
+				require.ErrorContains(t, err, "names no process")
+			})
+
+			release, err := node.LockDir(home, node.LockInfo{PID: 17, API: "off"})
+			require.NoError(t, err)
+			defer release()
+			p, err := findProcess(home)
+			require.NoError(t, err)
+			require.Equal(t, 17, p.pid, "the node's own lock names it")
 		})
 	}
 }
 
-func TestStraysAreNodesOfOneTestnetAlone(t *testing.T) {
-	dir := t.TempDir()
-	mine := startHelper(t, "wait", "run", "--home", filepath.Join(dir, "n1"), "--name", "n1")
-	startHelper(t, "wait", "run", "--home", filepath.Join(dir+"2", "n1"))       // another testnet
-	startHelper(t, "wait", "run", "--home", filepath.Join(dir, "n1", "deeper")) // somebody's own
-	startHelper(t, "wait", "state", "--home", filepath.Join(dir, "n1"))         // a client
-	startHelper(t, "wait", "run", "--home")
-	found, err := strays(dir)
+func TestCommandThatLocksAHomeIsNotANode(t *testing.T) {
+	home := t.TempDir()
+	release, err := node.LockDir(home, node.LockInfo{PID: os.Getpid()})
 	require.NoError(t, err)
-	require.Equal(t, []process{mine}, found, "pid "+strconv.Itoa(mine.pid))
+	defer release()
+	_, err = findProcess(home)
+	require.ErrorIs(t, err, os.ErrProcessDone)
 }

@@ -362,7 +362,7 @@ func (n testNet) generation(name, member string) uint64 {
 // terminate ends a node by SIGTERM and returns when its process is gone.
 func (n testNet) terminate(name string) {
 	n.t.Helper()
-	p, err := readPID(n.l.pid(name))
+	p, err := n.l.process(name)
 	require.NoError(n.t, err)
 	require.NoError(n.t, p.signal(syscall.SIGTERM))
 	require.NoError(n.t, p.gone(n.within(soon)))

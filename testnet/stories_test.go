@@ -159,7 +159,7 @@ func (n testNet) measured(what string, all []time.Duration) {
 // signal sends a signal to a node's process and returns the time right before.
 func (n testNet) signal(name string, sig syscall.Signal) time.Time {
 	n.t.Helper()
-	p, err := readPID(n.l.pid(name))
+	p, err := n.l.process(name)
 	require.NoError(n.t, err)
 	at := time.Now()
 	require.NoError(n.t, p.signal(sig))

@@ -1,5 +1,5 @@
 // Package testnet runs networks of real p2pnode processes on one machine's loopback interface, without Docker or root. It implements
-// `p2pnode testnet` and testnet.sh. It requires Linux, because it uses /proc to detect reused pids.
+// `p2pnode testnet` and testnet.sh.
 //
 // A testnet is a directory. It outlives the command that created it, and all other commands read their information from it:
 //
@@ -7,7 +7,8 @@
 //	DIR/ports.lock           held while free ports are picked
 //	DIR/NAME/testnet.json    nodes, their ports and peer ids, and the faults
 //	DIR/NAME/n1/             home directory of node n1, with p2pnode's files and:
-//	DIR/NAME/n1/pid          pid, start time and boot ID of its process, so that a reused pid is never killed
+//	DIR/NAME/n1/pid          pid of its process, which keeps the file locked, so that a reused pid is never killed
+//	DIR/NAME/n1/paused       exists while the node is paused
 //	DIR/NAME/n1/testnet-faults.json   the faults that it applies; see package faultnet
 //	DIR/NAME/n1/log          its output, over all restarts
 //
@@ -24,7 +25,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -78,7 +78,7 @@ type Node struct {
 
 	WebSocket string `json:"websocket,omitempty"` // multiaddr for browsers, with /p2p/; "" without Options.Browsers
 
-	Paused bool `json:"paused,omitempty"` // the process is stopped by a signal; State is then StateSilent
+	Paused bool `json:"paused,omitempty"` // Pause has stopped the process; State is then StateSilent
 }
 
 // Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.
@@ -151,11 +151,11 @@ func Kill(ctx context.Context, o Options, name string) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	proc, err := readPID(l.pid(name))
+	proc, err := l.process(name)
 	if err == nil {
 		err = kill(proc)
 	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return Node{}, err
 	}
 	return l.node(p.Nodes[i]), nil
@@ -177,7 +177,7 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	if proc, err := readPID(l.pid(name)); err == nil {
+	if proc, err := l.process(name); err == nil {
 		if _, err := stop(ctx, leaveGrace, []process{proc}); err != nil {
 			return Node{}, err
 		}
@@ -246,7 +246,8 @@ func Logs(_ context.Context, o Options, name string, w io.Writer) error {
 }
 
 // Exec replaces the calling process with argv, in an environment in which `p2pnode` is this testnet's binary and connects to the named
-// node. The command takes over standard input, signals and the exit code. Exec returns only if argv cannot be started.
+// node. The command takes over standard input, signals and the exit code. Exec returns only if argv cannot be started. On Windows the
+// command is a child process, and the calling process exits when it ends.
 func Exec(o Options, name string, argv []string) error {
 	l, err := o.layout()
 	if err != nil {
@@ -266,9 +267,8 @@ func Exec(o Options, name string, argv []string) error {
 	if err != nil {
 		return node.NewError(node.CodeNotFound, err, fmt.Sprintf("no program %q", argv[0]), "")
 	}
-	err = syscall.Exec(path, argv, environment("P2PNODE_HOME="+l.home(name), "P2PNODE_TESTNET_DIR="+l.root,
+	return become(path, argv, environment("P2PNODE_HOME="+l.home(name), "P2PNODE_TESTNET_DIR="+l.root,
 		"PATH="+bin+string(filepath.ListSeparator)+os.Getenv("PATH")))
-	return fmt.Errorf("run %s: %w", path, err)
 }
 
 // Locate returns the home directory and API address of the node that ref names, as for `p2pnode --node`. ref is either nX, in the

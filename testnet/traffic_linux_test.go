@@ -147,7 +147,7 @@ func TestProxyDropsNoRequest(t *testing.T) {
 		start(host)
 	}
 	t.Log("n2 restarts as under systemd")
-	process, err := readPID(n.l.pid("n2"))
+	process, err := n.l.process("n2")
 	require.NoError(t, err)
 	require.NoError(t, process.signal(syscall.SIGHUP))
 	require.NoError(t, process.gone(n.within(soon)))

@@ -285,22 +285,23 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 		return nil, err
 	}
 	defer log.Close()
+	pid, err := createPIDFile(l.home(n.Name))
+	if err != nil {
+		return nil, err
+	}
+	defer pid.Close()
 	args := append([]string{"run", "--home", l.home(n.Name)}, l.settingFlags(n, bootstrap, flags)...)
 	cmd := exec.Command(l.binary, args...)
 	cmd.Env = environment()
 	cmd.Dir = l.home(n.Name)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = pid, log, log
 	cmd.SysProcAttr = ownSession()
 	if err := start(cmd); err != nil {
 		return nil, node.NewError(node.CodeTestnetFailed, err, fmt.Sprintf("start %s: %v", n.Name, err), "")
 	}
 	c := &child{l: l, name: n.Name, exited: make(chan struct{})}
-	c.proc, err = identify(cmd.Process.Pid)
-	if err == nil {
-		err = writePID(l.pid(n.Name), c.proc)
-	} else if errors.Is(err, os.ErrProcessDone) {
-		err = nil // ended at once: ready tells why
-	}
+	c.proc = process{pid: cmd.Process.Pid, home: l.home(n.Name)}
+	_, err = fmt.Fprintln(pid, c.proc.pid)
 	go func() {
 		c.exit = cmd.Wait()
 		close(c.exited)

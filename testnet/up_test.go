@@ -3,16 +3,17 @@ package testnet
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -34,8 +35,8 @@ func TestLifeOfATestnet(t *testing.T) {
 		require.Equal(t, 3, n.MembersAlive)
 		require.Equal(t, 3, n.Agrees)
 		require.NotZero(t, n.PID)
-		session, _, errno := syscall.Syscall(syscall.SYS_GETSID, uintptr(n.PID), 0, 0)
-		require.Zero(t, errno)
+		session, err := unix.Getsid(n.PID)
+		require.NoError(t, err)
 		require.EqualValues(t, n.PID, session, "Ctrl-C at the terminal must not reach it")
 
 		var log bytes.Buffer
@@ -215,7 +216,7 @@ func TestDownAfterUpWasKilled(t *testing.T) {
 	}
 	require.NoError(t, cmd.Process.Kill())
 	require.Error(t, cmd.Wait())
-	require.NoError(t, os.Remove(l.pid("n1"))) // as if it was killed before it could write this
+	require.NoError(t, os.Truncate(filepath.Join(l.home("n2"), pidFile), 0)) // as if it was killed before it could write this
 
 	_, err = Up(t.Context(), o, 2)
 	requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
@@ -243,10 +244,10 @@ func TestForeignProcessInAPIDFileIsLeftAlone(t *testing.T) {
 	require.NoError(t, err)
 
 	foreign := startHelper(t, "wait")
-	old, err := readPID(l.pid("n1"))
-	require.NoError(t, err)
-	old.pid = foreign.pid // the pid came round
-	require.NoError(t, writePID(l.pid("n1"), old))
+	reusePID := func() {
+		require.NoError(t, writeFile(filepath.Join(l.home("n1"), pidFile), fmt.Appendln(nil, foreign.pid)))
+	}
+	reusePID()
 
 	r, err := Status(t.Context(), o)
 	require.NoError(t, err)
@@ -255,7 +256,7 @@ func TestForeignProcessInAPIDFileIsLeftAlone(t *testing.T) {
 	require.NoError(t, err)
 	_, err = Restart(t.Context(), o, "n1")
 	require.NoError(t, err)
-	require.NoError(t, writePID(l.pid("n1"), old))
+	reusePID()
 	stopped, _, err := Down(t.Context(), o)
 	require.NoError(t, err)
 	require.Equal(t, 1, stopped, "the node itself is found without its pid file")

@@ -142,7 +142,7 @@ func BenchmarkLeaderKill(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		time.Sleep(3 * time.Second) // until the failure detector has learned the TCP ports of its neighbours
 		leader, followers := n.healthy(ctx, founders...)
-		p, err := readPID(n.l.pid(leader))
+		p, err := n.l.process(leader)
 		require.NoError(b, err)
 		begin := time.Now()
 		require.NoError(b, p.signal(syscall.SIGKILL))

@@ -142,7 +142,7 @@ func (n testNet) growth() (peak func() map[string]int) {
 	n.t.Helper()
 	pids, before := map[string]int{}, map[string]int{}
 	for _, name := range n.names() {
-		p, err := readPID(n.l.pid(name))
+		p, err := n.l.process(name)
 		require.NoError(n.t, err)
 		pids[name], before[name] = p.pid, residentKiB(n.t, p.pid)
 		// 5 resets VmHWM, the largest resident size so far: see proc_pid_clear_refs(5).
