@@ -37,6 +37,6 @@ esac
 
 trap - EXIT
 "$testnet" down --name demo
-# The bracket keeps grep from finding itself.
-left=$(grep -als 'testnet-dem[o]' /proc/[0-9]*/cmdline || true)
-[ -z "$left" ] || die "processes left behind: $left"
+if command -v pgrep >/dev/null && left=$(pgrep -f 'run --home .* --network testnet-demo '); then
+	die "processes left behind: $left"
+fi
