@@ -36,6 +36,13 @@ func (c *guardedClock) judge() wallclock.Verdict {
 	return c.guard.Judge(c.read())
 }
 
+// resume takes in how far ahead the previous process knew the clock to be.
+func (c *guardedClock) resume(lead time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.guard.Resume(lead)
+}
+
 // compare takes in the neighbours' clocks. alone is whether there will be none to compare with.
 func (c *guardedClock) compare(members []liveness.Member, alone bool) {
 	c.mu.Lock()

@@ -166,7 +166,8 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, _ time.
 	d.p.clock.CompareWith(neighbours, alone, d.readClock())
 }
 
-func (d driver) FollowTime(member time.Time) { d.p.clock.Follow(member, d.readClock()) }
+func (d driver) ResumeClock(lead time.Duration) { d.p.clock.Resume(lead) }
+func (d driver) FollowTime(member time.Time)    { d.p.clock.Follow(member, d.readClock()) }
 
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 	p := d.p

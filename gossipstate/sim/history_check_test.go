@@ -33,11 +33,12 @@ type write struct {
 	key, value  string // value is "" for a delete, and otherwise unique
 	node        *node
 	clock       wire.Clock
-	at, expires time.Duration
-	written     uint64   // by the clock of its node
-	replaces    writeSet // the writes that its node had seen
-	round       int      // how often the network had settled before
-	withoutList bool     // its node had no access list yet, and so knew no write rule
+	at, expires time.Duration // expires is by the clock of its node
+	due         time.Duration // the true time at which its time to live ends
+	written     uint64        // by the clock of its node
+	replaces    writeSet      // the writes that its node had seen
+	round       int           // how often the network had settled before
+	withoutList bool          // its node had no access list yet, and so knew no write rule
 
 	revoked     bool      // with its author, which ends it like an expiry
 	unverified  bool      // some node has dropped it as the copy of a revoked keeper
@@ -167,6 +168,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 	}
 	if m.Expires != 0 {
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
+		w.due = w.expires - n.ahead
 	}
 	w.round = c.round
 	w.withoutList = c.s.authority != nil && !accessListOf(n.proc).Held()
@@ -370,7 +372,10 @@ func (c *checker) pastAfterDelete(was reading, r gossipstate.Record) writeSet {
 	return past
 }
 
-func (c *checker) hasExpired(w *write) bool { return w.expires != 0 && w.expires <= c.latestWallTime() }
+// hasExpired reports whether the time to live of w has truly passed, or some clock has shown the expiry that its client set.
+func (c *checker) hasExpired(w *write) bool {
+	return w.expires != 0 && (w.due <= c.s.Now() || w.expires <= c.latestWallTime())
+}
 
 // latestWallTime returns the latest time that any clock has shown.
 func (c *checker) latestWallTime() time.Duration {

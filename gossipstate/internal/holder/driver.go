@@ -69,6 +69,8 @@ type Driver interface {
 	ContactDecided(neighbours []liveness.Member, alone bool, now time.Time)
 	// FollowTime reports the time of the member from which this reader or follower has just received a hello.
 	FollowTime(member time.Time)
+	// ResumeClock reports, during the start, how far ahead the previous process knew the wall clock to be.
+	ResumeClock(lead time.Duration)
 
 	// Publish has this node's unpublished changes on a topic sent.
 	Publish(tt *Topic)

@@ -131,6 +131,7 @@ func (h *Holder) announceBehind(now time.Time) {
 func (h *Holder) TickLifetime(now time.Time) {
 	h.Life.Tick(now)
 	h.runLifetime(now)
+	h.tickClock(now)
 	h.hideExpired(now)
 	for c := range h.Life.Commits() {
 		_ = h.CommitDecided(c, now) // the engine repeats it
@@ -295,7 +296,7 @@ func (h *Holder) hideExpired(now time.Time) {
 func (h *Holder) timeOf(owner gossipstate.ID, clock wallclock.Verdict, now time.Time) time.Time {
 	if owner == h.Self && clock.Unchecked {
 		// What expired before the start gets no tombstone yet, so readers do not wait the usual 5 s for one.
-		return slices.MaxFunc([]time.Time{clock.Agreed, clock.Steady.Add(5 * time.Second)}, time.Time.Compare)
+		return clock.Agreed.Add(max(0, 5*time.Second-clock.Uptime))
 	}
 	if reached := h.Live.OwnerTime(owner, now); reached.Before(clock.Agreed) {
 		return reached

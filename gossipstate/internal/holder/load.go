@@ -34,6 +34,7 @@ func (h *Holder) load() error {
 			return err
 		}
 	}
+	h.loadLead()
 	if err := h.LoadNotes(append([]string{""}, h.names...)...); err != nil {
 		return err
 	}

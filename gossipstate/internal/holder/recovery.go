@@ -202,12 +202,13 @@ func (h *Holder) merge(tt *Topic, lost *gossipstate.State, now time.Time) error 
 	if h.cfg.Tracer != nil {
 		h.cfg.Tracer.Prepared(tt, pending, nil)
 	}
-	ours := broadcast.BranchOf(tt.State, h.Self, now)
+	agreed := h.env.Clock().Agreed
+	ours := broadcast.BranchOf(tt.State, h.Self, agreed)
 	_, err = h.install(tt, pending, Arrival{Heard: true, Cause: CauseRecovered}, now)
 	if err != nil {
 		return err
 	}
-	if repair := broadcast.BranchOf(tt.State, h.Self, now).Repair(ours, broadcast.BranchOf(lost, h.Self, now)); len(repair) > 0 {
+	if repair := broadcast.BranchOf(tt.State, h.Self, agreed).Repair(ours, broadcast.BranchOf(lost, h.Self, agreed)); len(repair) > 0 {
 		if _, err = h.Commit(tt, repair, now); err != nil {
 			_, err = h.Commit(tt, repair[:1], now) // the head alone reports a gap
 		}

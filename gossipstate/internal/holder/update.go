@@ -168,18 +168,25 @@ func (h *Holder) Write(tt *Topic, mutations []gossipstate.Mutation, now time.Tim
 	if tt.Own().MayEvict(h.Quota(tt), mutations) {
 		mutations, _ = h.FitQuota(tt, mutations, now) // the commit reports the error
 	}
-	_, err := h.Commit(tt, h.correctExpiries(mutations, now), now)
+	mutations, committed := h.correctExpiries(tt, mutations, now)
+	_, err := h.Commit(tt, mutations, now)
+	if err == nil {
+		committed()
+	}
 	return err
 }
 
 // WriteTogether commits the mutations of several writes at once. If valid is false, it has done nothing, and each write
 // needs a commit of its own to get its error.
 func (h *Holder) WriteTogether(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (valid bool, err error) {
-	pending, err := h.prepare(tt, h.correctExpiries(mutations, now), h.Life.ForgetBefore(now), now)
+	mutations, committed := h.correctExpiries(tt, mutations, now)
+	pending, err := h.prepare(tt, mutations, h.Life.ForgetBefore(now), now)
 	if err != nil {
 		return false, nil
 	}
-	_, err = h.install(tt, pending, ownWrite, now)
+	if _, err = h.install(tt, pending, ownWrite, now); err == nil {
+		committed()
+	}
 	return true, err
 }
 

@@ -122,6 +122,7 @@ const (
 	Reassert Purpose = "sign a write again that an adopted copy hides"
 	Withdraw Purpose = "withdraw values that were overwritten or revoked"
 	Expire   Purpose = "expire keys"
+	Extend   Purpose = "extend keys that were written with a slow clock"
 	Collect  Purpose = "drop old tombstones"
 	Announce Purpose = "announce which copies this node keeps"
 	GiveUp   Purpose = "give up the keys that peers have forgotten"

@@ -17,6 +17,8 @@ const (
 	settleAfter = 15 * time.Second
 	// skewLasts is how long a skew is assumed to last when there is no neighbour to compare with.
 	skewLasts = time.Hour
+	// transitAllowance is added to each correction, because a beat's time in transit makes its sender's clock seem earlier.
+	transitAllowance = time.Second
 )
 
 // Reading is one moment on both clocks.
@@ -32,9 +34,11 @@ type Verdict struct {
 	Own       time.Time // what it shows
 	Agreed    time.Time // a time that both it and the other members' clocks have reached; see also Guard.Follow
 	Likely    time.Time // the neighbours' time if several of them outvote it, and otherwise Agreed
-	Steady    time.Time // it has run without a step since it showed this time
 
-	Corrections Corrections // since Steady
+	Uptime     time.Duration // since the process started; a wrong clock or a step does not affect it
+	Compared   bool          // a neighbour's clock has been seen since the start
+	Correction time.Duration // what to add to an expiry that was computed from Own
+	Lead       time.Duration // how far ahead several neighbours have found it, or 0; see Guard.Resume
 }
 
 // Suspect reports whether the clock is wrong or may be.
@@ -44,17 +48,17 @@ func (v Verdict) Suspect() bool { return v.Unchecked || v.Skewed }
 type Guard struct {
 	limit, checkWithin time.Duration
 
-	last    Reading
-	steady  time.Time
-	checked bool
-	alone   bool
+	last     Reading
+	compared bool
+	checked  bool
+	alone    bool
 
 	offset     time.Duration // ahead of the other members
-	offsetEnds time.Duration // the uptime at which offset is discarded
+	offsetEnds time.Duration // the uptime at which offset falls back to lead
 	settled    time.Duration // the uptime from which comparisons count
 	outvoted   bool          // offset is from several neighbours, and the clock has not been stepped since
+	lead       time.Duration // see Resume
 
-	corrections Corrections
 	memberStart time.Time // what the followed member's clock showed at uptime 0; zero if none is followed
 }
 
@@ -68,20 +72,34 @@ func CheckWithin(forgetAfter time.Duration) time.Duration { return min(time.Minu
 // New returns the guard of a process that starts at the given wall time, and tolerates offsets below limit. It
 // waits up to checkWithin for a first comparison.
 func New(limit, checkWithin time.Duration, start time.Time) *Guard {
-	return &Guard{limit: limit, checkWithin: checkWithin, last: Reading{Wall: start}, steady: start}
+	return &Guard{limit: limit, checkWithin: checkWithin, last: Reading{Wall: start}}
 }
+
+// Resume takes the Verdict.Lead of the previous process. Call it before any other method.
+//
+// A fast writer stamps expiries that its own clock may already have passed. It must therefore remember its lead until
+// neighbours show a smaller one, however long that takes. If the clock was corrected while the node was down, keys
+// expire late until then. The lead is not subtracted from new expiries, since it may be out of date.
+func (g *Guard) Resume(lead time.Duration) { g.lead, g.offset, g.offsetEnds = lead, lead, skewLasts }
 
 // Compared records by how much the clock is ahead of the clocks of the given number of neighbours.
 func (g *Guard) Compared(offset time.Duration, neighbours int, now Reading) {
 	g.alone, g.memberStart = false, time.Time{}
-	if g.advance(now); now.Uptime >= g.settled {
-		g.checked, g.offset, g.offsetEnds, g.outvoted = true, offset, now.Uptime+skewLasts, neighbours > 1
+	if g.advance(now); now.Uptime < g.settled {
+		return
+	}
+	g.compared, g.checked = true, true
+	g.offset, g.offsetEnds, g.outvoted = offset, now.Uptime+skewLasts, neighbours > 1
+	if g.outvoted || offset < g.lead {
+		g.lead = max(0, offset)
 	}
 }
 
 // Follow records a member's time, for a node that has no neighbours. Until the next comparison, Agreed is that time
 // whenever the wall clock differs from it by the limit or more, in either direction.
-func (g *Guard) Follow(member time.Time, now Reading) { g.memberStart = member.Add(-now.Uptime) }
+func (g *Guard) Follow(member time.Time, now Reading) {
+	g.memberStart, g.offset, g.lead = member.Add(-now.Uptime), 0, 0
+}
 
 // Alone records that there is no other member to wait for. Steps are then accepted, but a known skew remains.
 func (g *Guard) Alone() { g.checked, g.alone = true, true }
@@ -91,23 +109,31 @@ func (g *Guard) advance(now Reading) {
 	step := now.Wall.Sub(g.last.Wall) - (now.Uptime - g.last.Uptime)
 	g.last = now
 	if now.Uptime >= g.offsetEnds {
-		g.offset = 0
+		g.offset, g.outvoted = g.lead, false
 	}
 	if step.Abs() < g.limit {
 		return
 	}
-	g.steady, g.settled = now.Wall, now.Uptime+settleAfter
-	g.corrections, g.outvoted = nil, false
+	g.settled, g.outvoted = now.Uptime+settleAfter, false
+	if step < 0 { // a step forward may be a suspension, which adds nothing to the lead
+		g.lead = max(0, g.lead+step)
+	}
 	g.offset, g.offsetEnds = g.offset+step, now.Uptime+skewLasts
 	if g.alone {
-		g.offset = 0
+		g.offset = g.lead
 	}
 }
 
 // Judge returns the verdict at now, which must not precede an earlier reading.
 func (g *Guard) Judge(now Reading) Verdict {
 	g.advance(now)
-	v := Verdict{Unchecked: !g.checked && now.Uptime < g.checkWithin, Own: now.Wall, Agreed: now.Wall, Steady: g.steady}
+	v := Verdict{
+		Unchecked: !g.checked && now.Uptime < g.checkWithin, Own: now.Wall, Agreed: now.Wall,
+		Uptime: now.Uptime, Compared: g.compared, Correction: g.correction(),
+	}
+	if g.lead >= g.limit {
+		v.Lead = g.lead
+	}
 	if g.offset.Abs() >= g.limit {
 		v.Skewed, v.Agreed = true, now.Wall.Add(-max(0, g.offset))
 	}
@@ -117,18 +143,19 @@ func (g *Guard) Judge(now Reading) Verdict {
 	if v.Likely = v.Agreed; v.Skewed && g.outvoted {
 		v.Likely = now.Wall.Add(-g.offset)
 	}
-	g.corrections = g.corrections.with(g.correction(), now.Wall, g.limit)
-	v.Corrections = g.corrections
 	return v
 }
 
-// correction returns what to add to an expiry that was computed from the wall clock. It is never negative: after a restart,
-// a fast clock would hide the key until it had been compared again.
+// correction returns Verdict.Correction. One neighbour, or a step that no neighbour has judged yet, does not show which
+// clock is wrong. The later one then counts, so that no key expires early.
 func (g *Guard) correction() time.Duration {
-	if g.offset.Abs() < g.limit {
+	switch {
+	case g.offset.Abs() < g.limit:
 		return 0
+	case g.outvoted, g.offset < 0:
+		return transitAllowance - g.offset
 	}
-	return max(0, -g.offset)
+	return 0
 }
 
 // CompareWith takes in the clocks of the live neighbours among members. alone is whether there will be none.

@@ -33,10 +33,11 @@ func TestStepCountsAsSkewBeforeTheNeighboursShowIt(t *testing.T) {
 		g.Compared(0, 1, at(0, 0))
 		g.Compared(0, 1, stepped)
 		earlier := at(time.Second, min(0, step)).Wall
-		got := g.Judge(stepped)
-		got.Corrections = nil
-		want := Verdict{Skewed: true, Own: stepped.Wall, Agreed: earlier, Likely: earlier, Steady: stepped.Wall}
-		require.Equal(t, want, got)
+		want := Verdict{
+			Skewed: true, Own: stepped.Wall, Agreed: earlier, Likely: earlier,
+			Uptime: time.Second, Compared: true, Correction: max(0, transitAllowance-step),
+		}
+		require.Equal(t, want, g.Judge(stepped))
 		g.Compared(0, 1, at(time.Minute, step))
 		require.False(t, g.Judge(at(time.Minute, step)).Skewed, "the step was a correction")
 	}
@@ -48,47 +49,57 @@ func TestNetworkOfOneFollowsItsClock(t *testing.T) {
 	require.False(t, g.Judge(at(0, month)).Skewed)
 }
 
-func correctionAt(g *Guard, now Reading) time.Duration {
-	add, _ := g.Judge(now).Corrections.ForWrite(now.Wall)
-	return add
-}
-
-func TestExpiryMovesOnlyLater(t *testing.T) {
+func TestExpiryMovesEarlierOnlyIfSeveralNeighboursAgree(t *testing.T) {
 	for _, c := range []struct {
 		ahead      time.Duration
 		neighbours int
 		want       time.Duration
 	}{
 		{time.Second, 2, 0},
-		{-time.Hour, 1, time.Hour}, {-time.Hour, 2, time.Hour},
-		{time.Hour, 1, 0}, {time.Hour, 2, 0},
+		{-time.Hour, 1, time.Hour + transitAllowance}, {-time.Hour, 2, time.Hour + transitAllowance},
+		{time.Hour, 1, 0}, {time.Hour, 2, -time.Hour + transitAllowance},
 	} {
 		g := New(time.Minute, checkWithin, start)
 		g.Compared(c.ahead, c.neighbours, at(0, 0))
-		require.Equal(t, c.want, correctionAt(g, at(0, 0)), "%+v", c)
+		require.Equal(t, c.want, g.Judge(at(0, 0)).Correction, "%+v", c)
 	}
 
 	g := New(time.Minute, checkWithin, start)
 	g.Compared(0, 2, at(0, 0))
-	require.Zero(t, correctionAt(g, at(time.Second, month)), "after a suspension, the step is right")
+	require.Zero(t, g.Judge(at(time.Second, month)).Correction, "after a suspension, the step is right")
 }
 
-func TestEachWriteKeepsItsCorrectionUntilThatIsForgotten(t *testing.T) {
-	g := New(time.Minute, checkWithin, start)
-	for i := 1; i <= maxCorrections; i++ {
-		now := at(time.Duration(i)*time.Second, 0)
-		g.Compared(-time.Duration(i)*time.Hour, 2, now)
-		all := g.Judge(now).Corrections
-		add, known := all.At(now.Wall) // written just before the comparison
-		require.True(t, known)
-		require.Equal(t, time.Duration(i-1)*time.Hour, add)
-		add, written := all.ForWrite(now.Wall) // and just after it
-		later, _ := all.At(written)
-		require.Equal(t, time.Duration(i)*time.Hour, add)
-		require.Equal(t, add, later)
-		_, known = all.At(start)
-		require.Equal(t, i < maxCorrections, known)
+func TestLeadLastsUntilANeighbourShowsASmallerOne(t *testing.T) {
+	measured, resumed := New(time.Minute, checkWithin, start), New(time.Minute, checkWithin, start)
+	measured.Compared(month, 2, at(0, 0))
+	resumed.Resume(measured.Judge(at(0, 0)).Lead)
+	require.Equal(t, start.Add(-month), resumed.Judge(at(0, 0)).Agreed)
+	require.Zero(t, resumed.Judge(at(0, 0)).Correction, "the clock may have been corrected while the node was down")
+
+	for _, g := range []*Guard{measured, resumed} {
+		g.Alone()
+		later := at(2*skewLasts, 0)
+		require.Equal(t, later.Wall.Add(-month), g.Judge(later).Agreed)
+		require.Zero(t, g.Judge(later).Correction, "the clock may have drifted back")
+		g.Compared(0, 1, later)
+		require.Equal(t, later.Wall, g.Judge(later).Agreed)
+		require.Zero(t, g.Judge(later).Lead)
 	}
+}
+
+func TestOnlyAStepBackChangesTheLead(t *testing.T) {
+	for step, want := range map[time.Duration]time.Duration{month: 2 * time.Hour, -time.Hour: time.Hour, -month: 0} {
+		g := New(time.Minute, checkWithin, start)
+		g.Compared(2*time.Hour, 2, at(0, 0))
+		require.Equal(t, want, g.Judge(at(time.Second, step)).Lead, step)
+	}
+}
+
+func TestFollowedTimeReplacesTheLead(t *testing.T) {
+	g := New(time.Minute, checkWithin, start)
+	g.Resume(month)
+	g.Follow(start, at(0, 0))
+	require.Equal(t, start, g.Judge(at(0, 0)).Agreed)
 }
 
 func TestFollowedTimeOutlastsStepsAndAbsences(t *testing.T) {
