@@ -1,5 +1,6 @@
 // Package atomicfile writes files so that a crash leaves either the old or the new content. Each function returns once the content and
-// the name are on disk. Files have mode 0600.
+// the name are on disk. Files have mode 0600. Windows cannot replace a file that is being read, so a replacement is retried there for
+// up to two seconds.
 package atomicfile
 
 import (
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"github.com/rogpeppe/go-internal/robustio"
 )
 
 // Write replaces the file at path with data, and creates missing directories. It is meant for the program's own directories: the
@@ -22,7 +25,7 @@ func Write(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	return commit(temp, path, content(data), os.Rename)
+	return commit(temp, path, content(data), robustio.Rename)
 }
 
 // Replace replaces the file at path with the output of write, unless write fails. The directory must exist. No other file in it is
@@ -32,7 +35,7 @@ func Replace(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	return commit(temp, path, write, os.Rename)
+	return commit(temp, path, write, robustio.Rename)
 }
 
 // Create writes a new file, and creates missing directories. If path exists, it is unchanged and the error matches fs.ErrExist.
@@ -47,10 +50,11 @@ func Create(path string, data []byte) error {
 	return commit(temp, path, content(data), os.Link) // unlike a rename, a link does not overwrite
 }
 
-// SyncDir makes the creation, renaming and removal of files in dir durable. It does nothing where a directory cannot be synced: on
-// Windows and on some network file systems.
+// SyncDir makes the creation, renaming and removal of files in dir durable. It does nothing where a directory cannot be synced, as on
+// some network file systems.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
+		flushWindowsDir(dir)
 		return nil
 	}
 	d, err := os.Open(dir)
@@ -61,6 +65,14 @@ func SyncDir(dir string) error {
 		err = nil
 	}
 	return errors.Join(err, d.Close())
+}
+
+// flushWindowsDir ignores errors, because Windows does not promise that a directory can be flushed.
+func flushWindowsDir(dir string) {
+	const backupSemantics = 0x02000000 // FILE_FLAG_BACKUP_SEMANTICS; a flush needs a writable handle
+	if d, err := os.OpenFile(dir, os.O_RDWR|backupSemantics, 0); err == nil {
+		_, _ = d.Sync(), d.Close()
+	}
 }
 
 // commit fills and closes temp, and gives it the name path. It removes the temporary name in every case.

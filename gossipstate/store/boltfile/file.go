@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gofrs/flock"
 	"go.etcd.io/bbolt"
 )
 
@@ -15,6 +16,7 @@ type File struct {
 	path       string
 	options    Options
 	lostHeader error
+	beside     *flock.Flock // nil if the file itself is locked; see open
 
 	writing     sync.Mutex // held during a write, a rewrite and Close
 	renamed     bool       // the directory has not been synced since a rewrite
@@ -78,6 +80,7 @@ func (f *File) Close() error {
 	if f.closed.Swap(true) {
 		return nil
 	}
+	defer f.unlockBeside()
 	if f.broken.Load() != nil {
 		return f.abandon()
 	}

@@ -2,6 +2,7 @@ package boltfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -164,4 +165,27 @@ func TestAFullDiskOrQuotaIsSeenThroughWhatBboltHides(t *testing.T) {
 		require.NotErrorIs(t, err, syscall.ENOSPC)
 		require.ErrorIs(t, translate(err), syscall.ENOSPC)
 	}
+}
+
+// Windows locks a file beside the database.
+func TestALockBesideTheFileLastsUntilClose(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "test.db")
+	require.NoError(t, os.WriteFile(path, bytes.Repeat([]byte("x"), 1<<16), 0o600))
+	o := Options{NoSync: true, LockWait: time.Millisecond}
+	_, err := open(path, o, true)
+	require.ErrorIs(t, err, ErrDamaged)
+
+	o.SetAside = func(error) error { return os.Rename(path, path+".damaged") }
+	f, err := open(path, o, true)
+	require.NoError(t, err, "the refusal has released the lock")
+	require.FileExists(t, path+".damaged")
+
+	o.Accept = func() error { return errors.New("a file in use was inspected") }
+	_, err = open(path, o, true)
+	require.ErrorIs(t, err, ErrInUse)
+
+	require.NoError(t, f.Close())
+	f, err = open(path, Options{NoSync: true}, true)
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
 }

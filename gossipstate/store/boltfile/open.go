@@ -12,9 +12,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/gofrs/flock"
+	"github.com/rogpeppe/go-internal/robustio"
 	"go.etcd.io/bbolt"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
@@ -25,6 +27,9 @@ const (
 
 	// tempSuffix ends the name of a file that replaces the real one when it is complete.
 	tempSuffix = ".new"
+
+	// lockSuffix ends the name of a file that is locked in place of the real one.
+	lockSuffix = ".held"
 
 	// lockWait is long enough for a predecessor that is just stopping (guess).
 	lockWait  = time.Second
@@ -50,13 +55,24 @@ type Options struct {
 
 // Open opens the file at path, whose directory must exist, and restricts its mode to 0600. A missing or empty file is created, whole
 // or not at all. A file that is refused, with ErrInUse, ErrDamaged or an error of o's functions, is not changed.
-func Open(path string, o Options) (*File, error) {
+//
+// On Windows, Open also creates an empty file whose name is path + ".held".
+func Open(path string, o Options) (*File, error) { return open(path, o, runtime.GOOS == "windows") }
+
+// open is Open. With lockBeside, a second file carries the lock until Close. Windows needs that, because it can neither rename an open
+// file nor read a locked byte through another handle.
+func open(path string, o Options, lockBeside bool) (_ *File, err error) {
 	o.LockWait = cmp.Or(o.LockWait, lockWait)
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target // a rename must not replace the link
 	}
 	f := &File{path: path, options: o}
-	err := f.prepare()
+	if lockBeside {
+		if f.beside, err = lockFile(path+lockSuffix, o.LockWait); err != nil {
+			return nil, translate(err)
+		}
+	}
+	err = f.prepare()
 	if err == errSetAside {
 		err = f.prepare()
 	}
@@ -64,6 +80,7 @@ func Open(path string, o Options) (*File, error) {
 		err = f.connect()
 	}
 	if err != nil {
+		f.unlockBeside()
 		return nil, translate(err)
 	}
 	f.shrink()
@@ -71,16 +88,27 @@ func Open(path string, o Options) (*File, error) {
 	return f, nil
 }
 
+func (f *File) unlockBeside() {
+	if f.beside != nil {
+		_ = f.beside.Close() // the file has no content
+	}
+}
+
 var errSetAside = errors.New("the damaged file was renamed")
 
-// prepare leaves an intact file at the path. It holds the lock that bbolt also uses. bbolt takes the lock again afterwards, and any
-// process that gets it in between leaves the file intact.
+// prepare leaves an intact file at the path. Unless a lock is held beside the file, it holds the one that bbolt also uses. bbolt
+// takes that lock again afterwards, and any process that gets it in between leaves the file intact.
 func (f *File) prepare() error {
-	lock, err := lockFile(f.path, f.options.LockWait)
-	if err != nil {
+	if err := checkRegular(f.path); err != nil {
 		return err
 	}
-	defer lock.Close()
+	if f.beside == nil {
+		lock, err := lockFile(f.path, f.options.LockWait)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
 	_ = os.Remove(f.path + tempSuffix) // left by a crash
 	empty, err := f.inspect()
 	switch {
@@ -92,14 +120,18 @@ func (f *File) prepare() error {
 	return err
 }
 
+func checkRegular(path string) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", path)
+	}
+	return nil
+}
+
 // lockFile locks the file that is at path once it has the lock, making an empty one when there is none.
 func lockFile(path string, wait time.Duration) (*flock.Flock, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	for {
-		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s is not a regular file", path)
-		}
 		lock := flock.New(path, flock.SetPermissions(fileMode))
 		if _, err := lock.TryLockContext(ctx, lockRetry); err != nil {
 			lock.Close()
@@ -122,9 +154,9 @@ func isAt(file interface{ Stat() (os.FileInfo, error) }, path string) bool {
 	return err1 == nil && err2 == nil && os.SameFile(held, there)
 }
 
-// inspect checks the pages and the contents of the file, unless it is empty.
+// inspect checks the pages and the contents of the file, unless it is empty. It creates a missing file.
 func (f *File) inspect() (empty bool, err error) {
-	file, err := os.Open(f.path)
+	file, err := os.OpenFile(f.path, os.O_RDONLY|os.O_CREATE, fileMode)
 	if err != nil {
 		return false, err
 	}
@@ -164,7 +196,7 @@ func (f *File) create() error {
 	if err := errors.Join(err, db.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(temp, f.path); err != nil {
+	if err := robustio.Rename(temp, f.path); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(filepath.Dir(f.path))
