@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/quic-go/quic-go"
+
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 // result is the outcome of one attempt to reach a peer. Among several addresses the most informative result counts,
@@ -58,9 +60,9 @@ func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 		return failure{resultDNS, errNoRecords.Error()}
 	case errors.As(err, &lookup):
 		return failure{resultDNS, explainLookup(lookup)}
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		return failure{resultRefused, "connection refused (host up, nothing on that port)"}
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case errno.Is(err, syscall.EHOSTUNREACH), errno.Is(err, syscall.ENETUNREACH):
 		return failure{resultOther, "no route to that host (is this machine online?)"}
 	case errors.Is(err, swarm.ErrDialToSelf):
 		return failure{resultIDMismatch, "the address belongs to this node, but has a different peer id"}

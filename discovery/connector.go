@@ -23,6 +23,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 // dialTimeout bounds one dial of a candidate, all its addresses: the transports give each 5 s, one after the other.
@@ -430,7 +431,7 @@ func (n *counts) dialed(err error) {
 	switch {
 	case err == nil:
 		n.dialsOK.Add(1)
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		n.dialsRefused.Add(1)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
 		n.dialsTimeout.Add(1)

@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
@@ -145,7 +146,7 @@ func makeIdentity(file string, source io.Reader) (crypto.PrivKey, error) {
 }
 
 func identityUnwritable(file string, cause error) error {
-	if errors.Is(cause, syscall.ENOSPC) {
+	if errno.Is(cause, syscall.ENOSPC) {
 		return NewError(CodeDiskFull, cause, "no space left to write "+file, "")
 	}
 	return NewError(CodeKeyUnreadable, cause, fmt.Sprintf("the identity %s can't be written: %v", file, cause), "choose another directory with --home")

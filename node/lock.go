@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 // LockInfo is the content of the LOCK file in a data directory. It describes the process that holds the lock, or one that
@@ -83,9 +85,9 @@ func dirLocked(dir string) error {
 
 func dirUnusable(dir string, cause error) error {
 	switch {
-	case errors.Is(cause, syscall.ENOSPC), errors.Is(cause, syscall.EDQUOT):
+	case errno.Is(cause, syscall.ENOSPC), errno.Is(cause, syscall.EDQUOT):
 		return NewError(CodeDiskFull, cause, "no space left in "+dir, "")
-	case errors.Is(cause, fs.ErrPermission), errors.Is(cause, syscall.EROFS), errors.Is(cause, syscall.ENOTDIR):
+	case errors.Is(cause, fs.ErrPermission), errno.Is(cause, syscall.EROFS), errors.Is(cause, syscall.ENOTDIR):
 		return NewError(CodeStoreUnreadable, cause, fmt.Sprintf("the data directory %s can't be used: %v", dir, cause), "choose another directory with --home")
 	default:
 		return fmt.Errorf("data directory %s: %w", dir, cause)

@@ -34,6 +34,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
@@ -250,7 +251,7 @@ func (n *Node) openStore(key crypto.PrivKey) error {
 
 func storeError(path string, err error) error {
 	switch {
-	case errors.Is(err, syscall.ENOSPC):
+	case errno.Is(err, syscall.ENOSPC):
 		detail, hint := fmt.Sprintf("no space left for %s", path), "free some space and start again; the stored data remains valid"
 		if damaged := (*store.CorruptError)(nil); errors.As(err, &damaged) {
 			detail += "; " + damaged.Error()

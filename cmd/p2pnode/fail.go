@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
@@ -104,7 +105,7 @@ func explain(err error, a *app) *node.Error {
 			return node.NewError(node.CodeTimeout, err, "testnet node "+a.node+" is paused", "resume it with '"+a.testnetCommandLine("resume")+"'")
 		}
 		return node.NewError(node.CodeTimeout, err, "no answer in time", "raise the limit with --timeout")
-	case errors.Is(err, syscall.ENOSPC):
+	case errno.Is(err, syscall.ENOSPC):
 		return node.NewError(node.CodeDiskFull, err, err.Error(), "")
 	default:
 		return node.NewError(node.CodeInternal, err, err.Error(), "this is a bug in p2pnode: please report it with the command line and this message")
@@ -156,7 +157,7 @@ func unreachableError(e *api.UnreachableError, a *app) *node.Error {
 		detail = fmt.Sprintf("no node answers at %s: the socket was left behind by a node that is no longer running", e.Addr)
 	case errors.As(e.Err, new(*net.DNSError)):
 		detail, hint = fmt.Sprintf("the host in %s cannot be found: %v", e.Addr, e.Err), "check the host name and this machine's DNS configuration"
-	case errors.Is(e.Err, syscall.EACCES):
+	case errno.Is(e.Err, syscall.EACCES):
 		detail = fmt.Sprintf("the API at %s belongs to another user", e.Addr)
 	case errors.As(e.Err, new(*tls.CertificateVerificationError)):
 		detail = fmt.Sprintf("the certificate of the API at %s is not trusted: %s", e.Addr, errors.Unwrap(e.Err))

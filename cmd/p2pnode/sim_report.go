@@ -20,6 +20,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/chart"
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -260,7 +261,7 @@ func writeSimOutput(path string, report simReport, done []simOutcome) error {
 		return err
 	}
 	err := os.WriteFile(path, data.Bytes(), 0o666)
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) && !errors.Is(err, syscall.ENOSPC) {
+	if failed := (*fs.PathError)(nil); errors.As(err, &failed) && !errno.Is(err, syscall.ENOSPC) {
 		return node.NewError(node.CodeBadUsage, err, fmt.Sprintf("--output %q: %v", path, failed.Err), "choose another file")
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -110,7 +111,7 @@ func writeTo(path string, write func(io.Writer) error) error {
 func fileError(path string, err error) error {
 	var where *fs.PathError
 	switch {
-	case errors.Is(err, syscall.ENOSPC):
+	case errno.Is(err, syscall.ENOSPC):
 		return node.NewError(node.CodeDiskFull, err, "no space left to write "+plain(path), "the existing file is unchanged")
 	case errors.As(err, &where):
 		return usageError("cannot write %s: %v", plain(path), where.Err)

@@ -5,11 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"net/http"
 	"net/url"
+	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
@@ -49,7 +51,15 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 // Stale reports whether Addr is a unix socket that refuses connections, which means that a node died and left it behind. It is
 // always false for a TCP address.
 func (e *UnreachableError) Stale() bool {
-	return strings.HasPrefix(e.Addr, "unix:") && errors.Is(e.Err, syscall.ECONNREFUSED)
+	path, isSocket := strings.CutPrefix(e.Addr, "unix:")
+	if !isSocket || !errno.Is(e.Err, syscall.ECONNREFUSED) {
+		return false
+	}
+	if runtime.GOOS == "windows" { // it also refuses connections to a path that does not exist
+		_, err := os.Lstat(path)
+		return err == nil
+	}
+	return true
 }
 
 // NewClient returns a client for the node at addr: unix:PATH, tcp://HOST:PORT or https://HOST:PORT. For https, the certificate

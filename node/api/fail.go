@@ -14,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -84,7 +85,7 @@ func (s *Server) classify(err error, key string) *Error {
 		return problem(node.CodeStopped, "the node is stopping or not running", "")
 	case errors.Is(err, context.DeadlineExceeded):
 		return problem(node.CodeTimeout, "the operation timed out", "")
-	case errors.Is(err, replica.ErrNotStored), errors.Is(err, syscall.ENOSPC):
+	case errors.Is(err, replica.ErrNotStored), errno.Is(err, syscall.ENOSPC):
 		return s.classify(node.StorageError(s.node.Info().Home, err), key)
 	}
 	s.cfg.Logger.Error("api: unexpected error", "key", clip(key), "error", err)

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 // probeTimeout bounds the question whether a socket's owner still lives. A dead one refuses at once.
@@ -22,7 +24,7 @@ func listenOn(e endpoint, addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", e.Address)
 	if err != nil {
 		return nil, &ListenError{
-			Addr: addr, Detail: cause(err), InUse: errors.Is(err, syscall.EADDRINUSE), Err: err,
+			Addr: addr, Detail: cause(err), InUse: errno.Is(err, syscall.EADDRINUSE), Err: err,
 			Hint: "stop the process that listens there, or choose another port",
 		}
 	}
@@ -46,7 +48,7 @@ func openSocket(addr, path string, restrict func(fd uintptr) error) (net.Listene
 	l, err := lc.Listen(context.Background(), "unix", path)
 	if err != nil {
 		return nil, &ListenError{
-			Addr: addr, Detail: cause(err), InUse: errors.Is(err, syscall.EADDRINUSE), Err: err,
+			Addr: addr, Detail: cause(err), InUse: errno.Is(err, syscall.EADDRINUSE), Err: err,
 			Hint: "choose another --home or --api",
 		}
 	}
@@ -84,7 +86,7 @@ func removeStale(addr, path string) error {
 			Hint: "stop that node, or give this one another --home or --api",
 		}
 	}
-	if !errors.Is(err, syscall.ECONNREFUSED) {
+	if !errno.Is(err, syscall.ECONNREFUSED) {
 		return &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "choose another --home or --api"}
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

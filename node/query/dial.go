@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -73,7 +74,7 @@ func (s *Service) dial(ctx context.Context, target peer.ID) (_ network.Stream, a
 	turn, cancel := context.WithTimeout(ctx, dialTurn)
 	defer cancel()
 	stream, err := s.dialOnce(turn, target)
-	if _, failed := errors.AsType[*swarm.DialError](err); failed && !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, failed := errors.AsType[*swarm.DialError](err); failed && !errno.Is(err, syscall.ECONNREFUSED) {
 		// The error may be that of an earlier dial, which this one joined or which left a backoff as it ended.
 		select {
 		case <-time.After(redialDelay):
@@ -81,7 +82,7 @@ func (s *Service) dial(ctx context.Context, target peer.ID) (_ network.Stream, a
 		case <-turn.Done():
 		}
 	}
-	if err == nil || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, replica.ErrNotAdmitted) {
+	if err == nil || errno.Is(err, syscall.ECONNREFUSED) || errors.Is(err, replica.ErrNotAdmitted) {
 		return stream, false, err
 	}
 	// The transports report their timeouts with different errors, so the duration decides.
@@ -118,7 +119,7 @@ func explain(err error) (Reason, string) {
 		return Malformed, err.Error()
 	case errors.Is(err, replica.ErrNotAdmitted):
 		return Unreachable, replica.ErrNotAdmitted.Error()
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		return Unreachable, "connection refused"
 	case errors.Is(err, swarm.ErrNoAddresses), errors.Is(err, swarm.ErrNoGoodAddresses):
 		return Unreachable, "no usable address of the member is known"

@@ -3,10 +3,11 @@ package boltfile
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"syscall"
 
 	berrors "go.etcd.io/bbolt/errors"
+
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 var (
@@ -17,6 +18,9 @@ var (
 	// ErrDamaged matches errors about the contents of a file, as opposed to a failure to read or write it.
 	ErrDamaged = errors.New("the file is damaged")
 )
+
+// errFull is what callers match a full disk with, on every system.
+const errFull = syscall.ENOSPC
 
 // damage describes what is wrong with a file.
 type damage string
@@ -35,13 +39,13 @@ func translate(err error) error {
 		return ErrClosed
 	case errors.Is(err, berrors.ErrTimeout):
 		return ErrInUse
-	case !errors.Is(err, syscall.ENOSPC) && full(err.Error()):
-		return fmt.Errorf("%w (%w)", err, syscall.ENOSPC)
+	case full(err) && !errors.Is(err, errFull):
+		return fmt.Errorf("%w (%w)", err, errFull)
 	}
 	return err
 }
 
 // full looks at the text, because bbolt formats some causes by %s, which hides them.
-func full(text string) bool {
-	return strings.Contains(text, syscall.ENOSPC.Error()) || strings.Contains(text, syscall.EDQUOT.Error())
+func full(err error) bool {
+	return errno.InText(err, syscall.ENOSPC) || errno.InText(err, syscall.EDQUOT)
 }

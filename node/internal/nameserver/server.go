@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/ipv6"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -77,7 +78,7 @@ func listenError(addr string, err error) error {
 	}
 	detail := fmt.Sprintf("dns.listen %s: %v", addr, err)
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errno.Is(err, syscall.EADDRINUSE):
 		return feature.NewError("port-in-use", err, detail, "stop the process that listens there, or choose another port")
 	case errors.Is(err, os.ErrPermission):
 		return feature.NewError("listen-lost", err, detail, "use a port above 1023, such as 8600, and forward the domain from the system's resolver")

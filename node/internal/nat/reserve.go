@@ -19,6 +19,7 @@ import (
 	"github.com/multiformats/go-multistream"
 	"github.com/quic-go/quic-go"
 
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -119,5 +120,5 @@ func DroppedByServer(err error) bool {
 	if refused, ok := errors.AsType[*quic.TransportError](err); ok {
 		return refused.Remote && refused.ErrorCode == quic.ConnectionRefused
 	}
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errno.Is(err, syscall.ECONNRESET) || errno.Is(err, syscall.EPIPE)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
@@ -65,14 +66,14 @@ func portError(addr multiaddr.Multiaddr, err error) error {
 	_, hostport, _ := manet.DialArgs(addr)
 	_, port, _ := net.SplitHostPort(hostport)
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errno.Is(err, syscall.EADDRINUSE):
 		return feature.NewError("port-in-use", err, fmt.Sprintf("port %s of %s is in use by another process", port, addr),
 			fmt.Sprintf("stop that process, or use --listen %s", withPort0(addr)))
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errno.Is(err, syscall.EADDRNOTAVAIL):
 		return feature.NewError("listen-lost", err, fmt.Sprintf("can't listen on %s: that address is not on this machine", addr), "use /ip4/0.0.0.0/...")
-	case errors.Is(err, syscall.EACCES):
+	case errno.Is(err, syscall.EACCES):
 		return feature.NewError("listen-lost", err, fmt.Sprintf("can't listen on %s: no permission to use port %s", addr, port), "use a port above 1023")
-	case errors.Is(err, syscall.EAFNOSUPPORT):
+	case errno.Is(err, syscall.EAFNOSUPPORT):
 		return feature.NewError("listen-lost", err, fmt.Sprintf("can't listen on %s: this machine does not support that address family", addr),
 			"choose other addresses with --listen, or set network.listen_strict = false to skip this one")
 	default:

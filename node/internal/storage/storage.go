@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -87,7 +88,7 @@ func storageProblems(dir string, s replica.Storage) []feature.Problem {
 
 // WriteError explains why a running node could not write to dir.
 func WriteError(dir string, fault error) *feature.Error {
-	if errors.Is(fault, syscall.ENOSPC) {
+	if errno.Is(fault, syscall.ENOSPC) {
 		return feature.NewError("disk-full", fault, fmt.Sprintf("no space left in %s; the node keeps running but rejects writes", dir),
 			"free some space; after a rejected write the node checks the disk again every few seconds")
 	}

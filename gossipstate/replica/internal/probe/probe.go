@@ -23,6 +23,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/internal/errno"
 )
 
 // Prober probes peers from one host. Its methods are safe for concurrent use, and no goroutine outlives the call that started it.
@@ -64,7 +65,7 @@ func (pr *Prober) Reach(ctx context.Context, p peer.ID, addrs []multiaddr.Multia
 				a.err = pr.Handshake(ctx, p, addr)
 			}
 			// The kernel may close the listener of a killed process last. It then accepts the connection and resets it.
-			if a.conclusive && a.err != nil && !errors.Is(a.err, syscall.ECONNREFUSED) && pr.Refuses(ctx, addr) {
+			if a.conclusive && a.err != nil && !errno.Is(a.err, syscall.ECONNREFUSED) && pr.Refuses(ctx, addr) {
 				a.err = syscall.ECONNREFUSED
 			}
 			results <- a
@@ -118,7 +119,7 @@ func judgeAttempts(ctx context.Context, results <-chan attempt, pending, conclus
 			}
 			if a.conclusive {
 				conclusive--
-				refused = refused && errors.Is(a.err, syscall.ECONNREFUSED)
+				refused = refused && errno.Is(a.err, syscall.ECONNREFUSED)
 			}
 			if refused && conclusive == 0 && grace == nil {
 				verdict = liveness.PortRefused
@@ -169,7 +170,7 @@ func (pr *Prober) Refuses(ctx context.Context, port multiaddr.Multiaddr) bool {
 	var d manet.Dialer
 	conn, err := d.DialContext(ctx, port)
 	if err != nil {
-		return errors.Is(err, syscall.ECONNREFUSED)
+		return errno.Is(err, syscall.ECONNREFUSED)
 	}
 	_ = conn.Close()
 	return false
