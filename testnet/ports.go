@@ -54,7 +54,7 @@ func (l layout) freePorts(n int, taken map[int]bool) ([]int, error) {
 		}
 	}
 	if len(ports) < n {
-		return nil, node.NewError(node.CodeTestnetFailed, nil, fmt.Sprintf("only %d of %d ports between %d and %d are free", len(ports), n, first, last),
+		return nil, startError(nil, fmt.Sprintf("only %d of %d ports between %d and %d are free", len(ports), n, first, last),
 			"stop some of the programs that listen on loopback")
 	}
 	return ports, nil

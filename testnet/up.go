@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -209,7 +210,7 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 	}
 	blame := odd(nodes)
 	if len(blame) == 0 && !l.founded(ctx, p) {
-		return nil, node.NewError(node.CodeTestnetFailed, errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.name), l.logHint("n1"))
+		return nil, startError(errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.name), l.logHint("n1"))
 	}
 	if len(blame) == 0 {
 		return nodes, nil
@@ -226,7 +227,15 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 			fmt.Fprintf(&b, "\n%s %s", n.Name, why)
 		}
 	}
-	return nil, node.NewError(node.CodeTestnetFailed, errDeadline, b.String(), l.logHint("nX"))
+	return nil, startError(errDeadline, b.String(), l.logHint("nX"))
+}
+
+// startError returns the error for nodes that did not start or agree.
+func startError(cause error, detail, hint string) error {
+	if runtime.GOOS == "windows" {
+		detail += "\nOn Windows, a testnet needs UDP and Unix sockets. If they are not available, run it in WSL."
+	}
+	return node.NewError(node.CodeTestnetFailed, cause, detail, hint)
 }
 
 func (l layout) logHint(name string) string {
@@ -297,7 +306,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = pid, log, log
 	cmd.SysProcAttr = ownSession()
 	if err := start(cmd); err != nil {
-		return nil, node.NewError(node.CodeTestnetFailed, err, fmt.Sprintf("start %s: %v", n.Name, err), "")
+		return nil, startError(err, fmt.Sprintf("start %s: %v", n.Name, err), "")
 	}
 	c := &child{l: l, name: n.Name, exited: make(chan struct{})}
 	c.proc = process{pid: cmd.Process.Pid, home: l.home(n.Name)}
@@ -346,7 +355,7 @@ func (c *child) late(ctx context.Context, why error) error {
 	if !errors.Is(context.Cause(ctx), errDeadline) {
 		return ctx.Err()
 	}
-	return node.NewError(node.CodeTestnetFailed, why, fmt.Sprintf("%s was not ready in time: %v; its log ends:\n%s",
+	return startError(why, fmt.Sprintf("%s was not ready in time: %v; its log ends:\n%s",
 		c.name, why, tail(c.l.log(c.name))), c.l.logHint(c.name))
 }
 
@@ -365,7 +374,7 @@ func (c *child) failed() error {
 	if c.exit != nil {
 		how = c.exit.Error()
 	}
-	return node.NewError(node.CodeTestnetFailed, c.exit, fmt.Sprintf("%s ended (%s); its log ends:\n%s",
+	return startError(c.exit, fmt.Sprintf("%s ended (%s); its log ends:\n%s",
 		c.name, how, tail(c.l.log(c.name))), c.l.logHint(c.name))
 }
 
