@@ -377,7 +377,8 @@ type WorkConfig struct {
 type APIConfig struct {
 	// Listen is the address of the HTTP API: "unix:" for a socket with mode 0600 at the default path (see Paths),
 	// "unix:PATH" for a socket elsewhere, "tcp://127.0.0.1:PORT" for a loopback port, "https://HOST:PORT" for remote access,
-	// or "off". Default "unix:". A socket path can be at most 107 bytes. With a TCP address, the default socket is served too.
+	// or "off". Default "unix:". A socket path can be at most 107 bytes, or 103 on macOS. With a TCP address, the default socket is
+	// served too.
 	Listen string `toml:"listen" default:"unix:" flag:"api" help:"API listen address: unix:, unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off"`
 
 	// TokenFile is the path, relative to the data directory, of a file of tokens that are accepted besides those of "p2pnode token

@@ -1,6 +1,7 @@
 package apiclient
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -27,7 +28,7 @@ func ParseEndpoint(addr string) (Endpoint, error) {
 		case path == "":
 			return wrong("has no path")
 		case len(path) > locate.MaxSocketPath:
-			return Endpoint{}, badAddr(addr, "exceeds the 107-byte limit for a socket path",
+			return Endpoint{}, badAddr(addr, fmt.Sprintf("exceeds the %d-byte limit for a socket path", locate.MaxSocketPath),
 				"choose a shorter --home, or --api unix:PATH")
 		}
 		return Endpoint{Network: "unix", Address: path}, nil

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Names of files in the data directory.
@@ -19,8 +20,8 @@ const (
 	LockFile   = "LOCK"
 )
 
-// MaxSocketPath is how long the path of a unix socket may be on Linux: sun_path has 108 bytes, the last one 0.
-const MaxSocketPath = 107
+// MaxSocketPath is the length in bytes of the longest path of a Unix socket: 107 on Linux and Windows, and 103 on macOS.
+const MaxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 
 // Paths holds the absolute paths of a node's files.
 type Paths struct {
@@ -35,7 +36,7 @@ func HomePaths(home string) (Paths, error) {
 	if err != nil {
 		return Paths{}, fmt.Errorf("home directory %q: %w", home, err)
 	}
-	return Paths{Config: filepath.Join(dir, configFile), Data: dir, Socket: dataSocket(dir)}, nil
+	return Paths{Config: filepath.Join(dir, configFile), Data: dir, Socket: dataSocket(dir, MaxSocketPath)}, nil
 }
 
 // UserPaths returns the default paths according to the XDG base directory specification.
@@ -52,8 +53,8 @@ func UserPaths() (Paths, error) {
 		Config: filepath.Join(config, "p2pnode", configFile),
 		Data:   filepath.Join(data, "p2pnode"),
 	}
-	p.Socket = dataSocket(p.Data)
-	if s, ok := runtimeSocket(socketFile); ok {
+	p.Socket = dataSocket(p.Data, MaxSocketPath)
+	if s, ok := runtimeSocket(socketFile, MaxSocketPath); ok {
 		p.Socket = s
 	}
 	return p, nil
@@ -73,31 +74,36 @@ func xdgDir(variable, below string) (string, error) {
 	return filepath.Join(home, below), nil
 }
 
-// dataSocket returns the socket path for a data directory. If a socket in the directory would exceed the path length limit,
+// dataSocket returns the socket path for a data directory. If a socket in the directory would be longer than limit,
 // the name is derived from a hash of the directory, so that clients can still find it.
-func dataSocket(dir string) string {
-	if socket := filepath.Join(dir, socketFile); len(socket) <= MaxSocketPath {
+func dataSocket(dir string, limit int) string {
+	if socket := filepath.Join(dir, socketFile); len(socket) <= limit {
 		return socket
 	}
 	sum := sha256.Sum256([]byte(dir))
 	name := hex.EncodeToString(sum[:8]) + ".sock"
-	if socket, ok := runtimeSocket(name); ok {
+	if socket, ok := runtimeSocket(name, limit); ok {
 		return socket
 	}
-	return filepath.Join(sharedSocketDir(), name)
+	if socket := filepath.Join(sharedSocketDir(os.TempDir()), name); len(socket) <= limit {
+		return socket
+	}
+	return filepath.Join(sharedSocketDir(shortTempDir), name)
 }
 
-// sharedSocketDir returns the per-user fallback directory for sockets. Its path is short, but any user could create it
-// first.
-func sharedSocketDir() string {
-	return filepath.Join(os.TempDir(), fmt.Sprintf("p2pnode-%d", os.Getuid()))
+// shortTempDir is used for sockets if TMPDIR is too long.
+const shortTempDir = "/tmp"
+
+// sharedSocketDir returns the per-user fallback directory for sockets in a temporary directory. Any user could create it first.
+func sharedSocketDir(temp string) string {
+	return filepath.Join(temp, fmt.Sprintf("p2pnode-%d", os.Getuid()))
 }
 
 // CheckSocket verifies that no other user can replace p.Socket. Only sharedSocketDir needs the check.
 func (p Paths) CheckSocket() error {
 	const hint = "choose a shorter --home, or --api unix:PATH"
-	dir := sharedSocketDir()
-	if filepath.Dir(p.Socket) != dir {
+	dir := filepath.Dir(p.Socket)
+	if dir != sharedSocketDir(os.TempDir()) && dir != sharedSocketDir(shortTempDir) {
 		return nil
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -120,8 +126,8 @@ func private(info fs.FileInfo) bool {
 }
 
 // runtimeSocket returns a socket path in XDG_RUNTIME_DIR, and reports whether that is set and the path is short enough.
-func runtimeSocket(name string) (string, bool) {
+func runtimeSocket(name string, limit int) (string, bool) {
 	run := os.Getenv("XDG_RUNTIME_DIR")
 	socket := filepath.Join(run, "p2pnode", name)
-	return socket, filepath.IsAbs(run) && len(socket) <= MaxSocketPath
+	return socket, filepath.IsAbs(run) && len(socket) <= limit
 }
