@@ -53,7 +53,7 @@ func TestACloneOfTheBootstrapNodeReportsAConflict(t *testing.T) {
 
 func TestACloneThatStartsBeforeTheBootstrapNodeStopsWriting(t *testing.T) {
 	cfg := localConfig(t, "head")
-	cfg.Network.Listen = []string{ownAddress(2)}
+	cfg.Network.Listen = []string{ownAddress(t)}
 	head := start(t, cfg)
 	require.NoError(t, head.stop())
 	clone := start(t, cloneOf(t, cfg, head.address()))
@@ -86,7 +86,7 @@ func forwardPort(t *testing.T, to string) string {
 }
 
 func TestANodeWhoseBootstrapAddressLeadsToItselfReportsNothing(t *testing.T) {
-	listen := ownAddress(3)
+	listen := ownAddress(t)
 	forwarded := forwardPort(t, listen)
 	for name, address := range map[string]string{
 		"its listen address": listen, "a forwarded port": forwarded, "a name": strings.Replace(forwarded, "ip4/127.0.0.1", "dns4/localhost", 1),

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/internal/locate"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
@@ -169,10 +170,10 @@ func TestLongHomeGetsAShortSocket(t *testing.T) {
 
 func TestSocketInASharedPlaceMustBeTheUsersOwn(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", "")
-	own, err := HomePaths(t.TempDir())
+	own, err := HomePaths(sockettest.Dir(t))
 	require.NoError(t, err)
 	require.NoError(t, own.CheckSocket(), "in the data directory")
-	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("TMPDIR", sockettest.Dir(t))
 
 	long, err := HomePaths("/" + strings.Repeat("x", 120))
 	require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/nonce/worker"
+	"github.com/p2pnode/p2pnode/testnet/porttest"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
@@ -309,7 +310,7 @@ func TestAnAddressThatIsNotHereIsAnErrorUnlessAllowed(t *testing.T) {
 
 func TestANodeWhoseBootstrapIsDownJoinsWhenItAppears(t *testing.T) {
 	first := localConfig(t, "a")
-	first.Network.Listen = []string{ownAddress(1)}
+	first.Network.Listen = []string{ownAddress(t)}
 	a := start(t, first)
 	address := a.address()
 	require.NoError(t, a.stop())
@@ -327,12 +328,8 @@ func TestANodeWhoseBootstrapIsDownJoinsWhenItAppears(t *testing.T) {
 	b.awaitStatus(t, again.Info().ID, "alive")
 }
 
-// ownAddress is the n-th address that stays free while its node is down: no other process uses this loopback IP, and the system gives
-// such a port to nobody who asks for any.
-func ownAddress(n int) string {
-	pid := os.Getpid()
-	return fmt.Sprintf("/ip4/127.%d.%d.%d/tcp/%d", 64+pid>>16, pid>>8&255, pid&255, 10000+n)
-}
+// ownAddress returns a new loopback address whose port stays free while its node is down.
+func ownAddress(t *testing.T) string { return fmt.Sprint("/ip4/127.0.0.1/tcp/", porttest.Reserve(t)) }
 
 func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 	a := start(t, localConfig(t, "a"))

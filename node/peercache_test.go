@@ -16,7 +16,7 @@ import (
 func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
 	hub := start(t, localConfig(t, "hub"))
 	a, b := localConfig(t, "a"), localConfig(t, "b")
-	a.Network.Listen, b.Network.Listen = []string{ownAddress(1)}, []string{ownAddress(2)}
+	a.Network.Listen, b.Network.Listen = []string{ownAddress(t)}, []string{ownAddress(t)}
 	a.Network.Bootstrap = []string{hub.address()}
 	b.Network.Bootstrap = []string{hub.address()}
 	first, second := start(t, a), start(t, b)

@@ -162,6 +162,7 @@ func residentKiB(b testing.TB, pid int) int { return statusKiB(b, pid, "VmRSS:")
 // statusKiB is a size from /proc/PID/status; name ends with a colon.
 func statusKiB(b testing.TB, pid int, name string) int {
 	b.Helper()
+	needsProc(b)
 	kib, err := readStatusKiB(pid, name)
 	require.NoError(b, err)
 	return kib
@@ -180,8 +181,15 @@ func readStatusKiB(pid int, name string) (int, error) {
 	return strconv.Atoi(strings.Fields(rest)[0])
 }
 
+func needsProc(t testing.TB) {
+	if runtime.GOOS != "linux" {
+		t.Skip("reads /proc")
+	}
+}
+
 func readProc(b testing.TB, pid int, file string) string {
 	b.Helper()
+	needsProc(b)
 	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), file))
 	require.NoError(b, err)
 	return string(text)

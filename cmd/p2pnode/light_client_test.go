@@ -9,13 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/client"
 )
 
 // No node runs, so the client's error names the address that it has selected.
 func TestLightClientSelectsTheSameNode(t *testing.T) {
-	dir := t.TempDir()
+	dir := sockettest.Dir(t)
 	t.Setenv("HOME", dir)
 	t.Setenv(config.EnvHome, dir+"/from-env")
 	t.Setenv(config.EnvTokenFile, "")

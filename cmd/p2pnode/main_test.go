@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -12,9 +13,11 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/testnet"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
@@ -23,13 +26,29 @@ func TestMain(m *testing.M) {
 	// .ci/test passes these on for other packages, and the command would warn that it does not know them.
 	os.Unsetenv("P2PNODE_TEST_RELEASES")
 	os.Unsetenv("P2PNODE_TEST_SEED")
-	testscript.Main(m, map[string]func(){"p2pnode": main})
+	testscript.Main(m, map[string]func(){"p2pnode": main, "timeout": timeout})
+}
+
+// timeout SECONDS PROGRAM ARG... stands in for GNU timeout, which macOS lacks. It fails if the program fails or takes too long.
+func timeout() {
+	limit, err := time.ParseDuration(os.Args[1] + "s")
+	if err != nil {
+		log.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, os.Args[2], os.Args[3:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		log.Fatal(errors.Join(ctx.Err(), err))
+	}
 }
 
 // TestScripts runs testdata/*.txtar: the command as a person meets it, each script with homes of its own.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata",
+		Dir:         "testdata",
+		WorkdirRoot: sockettest.Dir(t), // so that each home can hold its socket
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOME", filepath.Join(env.WorkDir, "user"))
 			testnets := filepath.Join(env.WorkDir, "testnets")

@@ -9,12 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
 func TestPingThatEndsWhileTheNodeConnects(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	socket := filepath.Join(t.TempDir(), "api.sock")
+	socket := filepath.Join(sockettest.Dir(t), "api.sock")
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

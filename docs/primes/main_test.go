@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -41,7 +42,7 @@ func TestThreeNodesRunTheFunction(t *testing.T) {
 	var peers []string
 	var listen string
 	for range 3 {
-		listen = "unix:" + filepath.Join(t.TempDir(), "s")
+		listen = "unix:" + filepath.Join(sockettest.Dir(t), "s")
 		done := make(chan error, 1)
 		go func() { done <- run(ctx, listen, peers...) }()
 		select {

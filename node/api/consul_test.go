@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
@@ -36,7 +37,7 @@ func serveConsul(t *testing.T, listen string) consulListener {
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	require.Eventually(t, func() bool { _, err := n.Services().Catalog(); return err == nil }, time.Minute, time.Millisecond)
 
-	dir := t.TempDir()
+	dir := sockettest.Dir(t)
 	cfg, trust := config(t, "unix:"+filepath.Join(dir, "s")), &tls.Config{ServerName: "node.example"}
 	cfg.Consul, cfg.TokenFile, cfg.TokenStore = listen, tokenFile(t), filepath.Join(dir, "tokens")
 	cfg.ConsulKV, cfg.ConsulRegister = []string{"app/", "web/", "~/"}, true

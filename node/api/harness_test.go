@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
@@ -60,7 +61,7 @@ func config(t testing.TB, addr string) Config {
 func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
 	t.Helper()
 	s := &served{
-		t: t, node: n, socket: filepath.Join(t.TempDir(), "api.sock"),
+		t: t, node: n, socket: filepath.Join(sockettest.Dir(t), "api.sock"),
 		stops: make(chan struct{}, 1), done: make(chan error, 1),
 	}
 	cfg := config(t, "unix:"+s.socket)

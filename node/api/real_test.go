@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 )
@@ -29,7 +30,7 @@ func realNode(t *testing.T) (*node.Node, *Client, node.Config) {
 // serveReal gives a whole node whose API answers, and a client of it. start has the node run: call it once. All ends with the test.
 func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, start func()) {
 	t.Helper()
-	socket := "unix:" + filepath.Join(t.TempDir(), "api.sock")
+	socket := "unix:" + filepath.Join(sockettest.Dir(t), "api.sock")
 	n, err := node.New(cfg, node.Options{Version: "0.1.0", API: socket})
 	require.NoError(t, err)
 	server, err := New(Of(n), config(t, socket))

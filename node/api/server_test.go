@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
@@ -38,7 +40,7 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 		"tcp://[::]:4748":        "not be encrypted",
 		"tcp://example.org:4748": "not be encrypted",
 		"https://0.0.0.0:4748":   "requires a certificate",
-		"unix:/" + strings.Repeat("d", locate.MaxSocketPath): "107-byte limit",
+		"unix:/" + strings.Repeat("d", locate.MaxSocketPath): fmt.Sprint(locate.MaxSocketPath, "-byte limit"),
 	} {
 		cfg := config(t, addr)
 		_, err := New(newFakeNode(), cfg)
@@ -73,7 +75,7 @@ func TestSocketIsItsOwnersAlone(t *testing.T) {
 }
 
 func TestSocketWithALongPath(t *testing.T) {
-	dir := t.TempDir()
+	dir := sockettest.Dir(t)
 	path := filepath.Join(dir, strings.Repeat("s", locate.MaxSocketPath-len(dir)-1))
 	require.Len(t, path, locate.MaxSocketPath)
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
@@ -103,7 +105,7 @@ func deadSocket(t *testing.T, path string) {
 }
 
 func TestSocketOfADeadNodeIsReplaced(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "api.sock")
+	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	deadSocket(t, path)
 	client, err := NewClient("unix:" + path)
 	require.NoError(t, err)
@@ -133,7 +135,7 @@ func TestPortWithoutANodeIsNoDeadSocket(t *testing.T) {
 }
 
 func TestFileThatIsNoSocketIsLeftAlone(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "api.sock")
+	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	require.NoError(t, os.WriteFile(path, []byte("precious"), 0o600))
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
@@ -144,7 +146,7 @@ func TestFileThatIsNoSocketIsLeftAlone(t *testing.T) {
 }
 
 func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "api.sock")
+	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
@@ -155,7 +157,7 @@ func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
 }
 
 func TestSocketsFolderIsMade(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "a", "b")
+	dir := filepath.Join(sockettest.Dir(t), "a", "b")
 	server, err := New(newFakeNode(), config(t, "unix:"+filepath.Join(dir, "api.sock")))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())

@@ -9,14 +9,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
-	dir, err := os.MkdirTemp("", "api") // t.TempDir may be too long for a socket
-	require.NoError(t, err)
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "api.sock")
+	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	l, err := whitebox.OpenSocket("unix:"+path, path, func(uintptr) error { return syscall.EINVAL }) // as on macOS
 	require.NoError(t, err)
 	defer l.Close()

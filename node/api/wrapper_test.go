@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 )
@@ -34,7 +35,7 @@ func (wrapper) Forget(context.Context, peer.ID) (bool, error) {
 
 // serveNode serves n until the test ends. The function that it returns makes a request. It does not read an event stream.
 func serveNode(t *testing.T, n Node) func(method, path, body string) answer {
-	socket := filepath.Join(t.TempDir(), "api.sock")
+	socket := filepath.Join(sockettest.Dir(t), "api.sock")
 	server, err := New(n, config(t, "unix:"+socket))
 	require.NoError(t, err)
 	checkResponses(t, server)

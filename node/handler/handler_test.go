@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -257,6 +258,9 @@ func TestProgramThatHangsOrFailsIsPassed(t *testing.T) {
 func TestShutdownKillsChildrenThatIgnoreSIGTERM(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for the grace period")
+	}
+	if runtime.GOOS != "linux" {
+		t.Skip("reads /proc")
 	}
 	t.Parallel()
 	n := start(t, nil, script("broadcast:e", `trap '' TERM; sleep 600 & echo $! >pid; wait`))

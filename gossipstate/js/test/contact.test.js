@@ -77,6 +77,7 @@ test('a follower leaves a node that is cut off, or reports that it cannot', asyn
 })
 
 test('a follower dials the name of its node again after the node has moved', async (t) => {
+  if (process.platform === 'darwin') return t.skip('needs the loopback address 127.0.0.2')
   const defer = cleanups(t)
   const { nodes: [n1], options } = await startTestnet(defer, 1)
   const { lookup } = dns

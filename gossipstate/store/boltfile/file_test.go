@@ -189,3 +189,21 @@ func TestALockBesideTheFileLastsUntilClose(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
 }
+
+// bbolt uses the system's page size, which is 16 KiB on Apple's processors.
+func TestAFileWithLargePagesPassesTheCheck(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "test.db")
+	db, err := bbolt.Open(path, fileMode, &bbolt.Options{PageSize: 16 << 10, NoSync: true})
+	require.NoError(t, err)
+	require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
+		_, err := tx.CreateBucket(bucket)
+		return err
+	}))
+	require.NoError(t, db.Close())
+
+	f := openAt(t, path)
+	fill(t, f, 0, 200, 100)
+	fill(t, f, 200, 210, 40_000)
+	require.NoError(t, f.Close())
+	requireCount(t, openAt(t, path), 210)
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -57,7 +58,7 @@ func serveKeys(t *testing.T, owners int, keys []string) (*sortedTopic, *api.Clie
 		topic.owners = append(topic.owners, test.RandPeerIDFatal(t))
 	}
 	slices.Sort(topic.owners)
-	cfg := api.Config{Listen: "unix:" + filepath.Join(t.TempDir(), "s"), Stop: func() {}, Logger: slog.New(slog.DiscardHandler)}
+	cfg := api.Config{Listen: "unix:" + filepath.Join(sockettest.Dir(t), "s"), Stop: func() {}, Logger: slog.New(slog.DiscardHandler)}
 	server, err := api.New(oneTopicNode{topic: topic}, cfg)
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
