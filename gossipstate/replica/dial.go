@@ -56,11 +56,19 @@ func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
 	return r.host.Connect(ctx, peer.AddrInfo{ID: p})
 }
 
-// hasExcessPeers reports whether the host has more peers than its connection manager wants to keep. It is false on an
+// countPeers returns the number of connected peers, and how many the connection manager wants to keep. limited is false on an
 // application's host, where the application may use any connection.
-func (r *Replica) hasExcessPeers() bool {
+func (r *Replica) countPeers() (count, limit int, limited bool) {
 	m, ok := r.host.ConnManager().(*connmgr.BasicConnMgr)
-	return ok && r.cfg.OwnsHost && len(r.host.Network().Peers())-r.gate.Readers() > m.GetInfo().HighWater
+	if !ok || !r.cfg.OwnsHost {
+		return 0, 0, false
+	}
+	return len(r.host.Network().Peers()) - r.gate.Readers(), m.GetInfo().HighWater, true
+}
+
+func (r *Replica) hasExcessPeers() bool {
+	count, limit, limited := r.countPeers()
+	return limited && count > limit
 }
 
 // hangUp closes the connections that this node has opened to p, unless a component has protected them.

@@ -30,10 +30,10 @@ func budgetOf(c network.Conn) pushBudget {
 func (b *pushBudget) encode(f *wire.PushFrame) []byte {
 	data := wire.MarshalPushFrame(f)
 	if pushBudget(len(data)) > *b {
-		if f.Ask == 0 && f.Ack == 0 && len(f.Grafts)+len(f.Prunes) == 0 {
+		if f.Ask == 0 && f.Ack == 0 && len(f.Grafts) == 0 {
 			return nil
 		}
-		data = wire.MarshalPushFrame(&wire.PushFrame{Topic: f.Topic, Grafts: f.Grafts, Prunes: f.Prunes, Ask: f.Ask, Ack: f.Ack})
+		data = wire.MarshalPushFrame(&wire.PushFrame{Topic: f.Topic, Grafts: f.Grafts, Ask: f.Ask, Ack: f.Ack})
 	}
 	*b -= pushBudget(len(data) + frameOverhead)
 	return data

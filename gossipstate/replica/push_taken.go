@@ -11,17 +11,17 @@ import (
 // takenGeneration is how many of the latest messages are always recognized.
 const takenGeneration = 1024
 
-// takenMessages maps the signatures of recent messages to their owners. It holds at most two generations of them. The zero
+// takenMessages maps the signatures of recent messages to their versions. It holds at most two generations of them. The zero
 // value is empty, and is safe for concurrent use.
 //
 // It does not allocate for each message. The elements of an LRU list outlived a flood on pages that were otherwise empty,
 // and kept 1 MiB in use for 128 KiB of data (measured).
 type takenMessages struct {
 	mu           sync.Mutex
-	newer, older map[[64]byte]wire.ShortID
+	newer, older map[[64]byte]wire.PushVersion
 }
 
-func (t *takenMessages) add(signature [64]byte, owner wire.ShortID) {
+func (t *takenMessages) add(signature [64]byte, version wire.PushVersion) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.newer) == takenGeneration {
@@ -29,18 +29,18 @@ func (t *takenMessages) add(signature [64]byte, owner wire.ShortID) {
 		clear(t.newer)
 	}
 	if t.newer == nil {
-		t.newer = map[[64]byte]wire.ShortID{}
+		t.newer = map[[64]byte]wire.PushVersion{}
 	}
-	t.newer[signature] = owner
+	t.newer[signature] = version
 }
 
-// owner returns the owner of the message with that signature, or false if the message is not a recent one.
-func (t *takenMessages) owner(signature [64]byte) (wire.ShortID, bool) {
+// version returns the version of the message with that signature, or false if the message is not a recent one.
+func (t *takenMessages) version(signature [64]byte) (wire.PushVersion, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if owner, found := t.newer[signature]; found {
-		return owner, true
+	if version, found := t.newer[signature]; found {
+		return version, true
 	}
-	owner, found := t.older[signature]
-	return owner, found
+	version, found := t.older[signature]
+	return version, found
 }

@@ -9,26 +9,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func numberedMessage(n int) (signature [64]byte, owner wire.ShortID) {
+func numberedMessage(n int) (signature [64]byte, version wire.PushVersion) {
 	binary.BigEndian.PutUint64(signature[:], uint64(n))
-	return signature, wire.ID(signature[:32]).Short()
+	return signature, wire.PushVersion{Owner: wire.ID(signature[:32]).Short(), Version: 1}
 }
 
 func TestTakenMessagesRecognizesTheLatestAndForgetsOldOnes(t *testing.T) {
 	var taken takenMessages
 	for n := range 5 * takenGeneration {
-		signature, owner := numberedMessage(n)
-		_, found := taken.owner(signature)
+		signature, version := numberedMessage(n)
+		_, found := taken.version(signature)
 		require.False(t, found, "message %d is new", n)
-		taken.add(signature, owner)
+		taken.add(signature, version)
 
 		signature, want := numberedMessage(max(0, n-takenGeneration+1))
-		got, found := taken.owner(signature)
+		got, found := taken.version(signature)
 		require.True(t, found, "after message %d", n)
 		require.Equal(t, want, got)
 
 		signature, _ = numberedMessage(n - 2*takenGeneration)
-		_, found = taken.owner(signature)
+		_, found = taken.version(signature)
 		require.False(t, found, "after message %d", n)
 	}
 }

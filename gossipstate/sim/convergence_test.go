@@ -18,7 +18,7 @@ func TestAWriteReachesAllNodesAtTheSpeedOfTheOverlay(t *testing.T) {
 		nodes := large(100)
 		w := newWorld(t, DefaultConfig(seed, nodes))
 		w.start()
-		w.run(5 * time.Second)
+		w.awaitTrees()
 		w.ResetSpread()
 		w.set(7, "color", "teal")
 		took := w.within(time.Second, func() bool {

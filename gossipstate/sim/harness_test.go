@@ -85,6 +85,19 @@ func (w *world) start() {
 	}, "all nodes know each other")
 }
 
+// awaitTrees runs until no node has published its round trips for a while.
+func (w *world) awaitTrees() {
+	w.t.Helper()
+	const calm = 10 * time.Second
+	version, changed := uint64(0), w.Now()
+	w.within(5*time.Minute, func() bool {
+		if v := w.nodes[0].proc.Graph.Version(); v != version {
+			version, changed = v, w.Now()
+		}
+		return w.Now()-changed >= calm
+	}, "the trees have settled")
+}
+
 // load has every node hold more than fits a rumor's reach into the past: small states always travel whole, larger ones as
 // what changed.
 func (w *world) load(bytes int) {
@@ -113,12 +126,14 @@ func (w *world) converge(rounds int) time.Duration {
 func (w *world) requireQuiet() {
 	w.t.Helper()
 	w.run(80 * time.Second) // what was under way, and the withdrawals that wait for a minute
-	before := w.Total()
+	before, pushed := w.Total(), w.Spread()
 	w.run(policy.IdleSyncEvery + 2*w.cfg.AntiEntropy)
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())
-	require.Equal(w.t, before.Pushes, after.Pushes, w.seed())
+	const framesOfOneSample = 4 // each end of a connection asks for an acknowledgement, to measure the round trip
+	require.LessOrEqual(w.t, after.Pushes-before.Pushes, uint64(framesOfOneSample*len(w.edges)), w.seed())
+	require.Equal(w.t, pushed, w.Spread(), w.seed())
 	require.Equal(w.t, before.Stale, after.Stale, w.seed())
 	require.Equal(w.t, before.Pulls, after.Pulls, w.seed())
 	syncs := after.Syncs - before.Syncs

@@ -89,7 +89,7 @@ func isShortOfSpace(s *Sim) bool {
 func isFreed(r gossipstate.Record) bool { return origin.Of(r.Owner, r.Entry).Ending() == origin.Freed }
 
 func setMain(p *process, tt *holder.Topic) {
-	p.topic[mainTopic], p.tree = &topic{Topic: tt, index: mainTopic}, tt.Tree
+	p.topic[mainTopic] = &topic{Topic: tt, index: mainTopic}
 	clear(p.node.said.model[mainTopic])
 }
 

@@ -39,7 +39,7 @@ func (p *process) disconnected(l *link) {
 	if p.has(l) {
 		p.links[l.conn.edge.at[l.side]] = nil
 		p.RemoveLink(l.Link)
-		p.tree.Lost(l.Owner)
+		p.losePushes(l)
 		if l.beats != nil {
 			l.beats.ended(false)
 		}

@@ -17,11 +17,15 @@ type edge struct {
 	dials   int   // counts them: only the newest goes on
 
 	transient bool // it is not part of the overlay, so it carries only syncs, and nobody restores it
+	shortcut  bool // it is transient, but also carries pushes
 }
 
 func (s *Sim) link(a, b *node) {
 	e := &edge{s: s, nodes: [2]*node{a, b}, at: [2]int{len(a.edges), len(b.edges)}}
 	e.latency = s.cfg.Latency/2 + s.within(s.cfg.Latency)
+	if s.geography != nil {
+		e.latency = s.geography(a.index, b.index)
+	}
 	for _, n := range e.nodes {
 		n.edges = append(n.edges, e)
 		if n.proc != nil {
@@ -66,14 +70,20 @@ func (e *edge) redial() {
 
 // dial starts to connect two nodes that need not be linked in the overlay, and returns how long that can take.
 func (s *Sim) dial(from, to *node) time.Duration {
+	e := s.edgeBetween(from, to)
+	e.dial(0)
+	return 2*(e.latency+s.cfg.Jitter) + time.Millisecond
+}
+
+// edgeBetween returns the edge between two nodes, and adds a transient one if there is none.
+func (s *Sim) edgeBetween(from, to *node) *edge {
 	i := slices.IndexFunc(from.edges, func(e *edge) bool { return e.nodes[1-e.side(from)] == to })
 	if i < 0 {
 		i = len(from.edges)
 		s.link(from, to)
 		from.edges[i].transient = true
 	}
-	from.edges[i].dial(0)
-	return 2*(from.edges[i].latency+s.cfg.Jitter) + time.Millisecond
+	return from.edges[i]
 }
 
 func (e *edge) dialled(dial int, a, b *process) {

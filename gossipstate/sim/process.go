@@ -30,8 +30,7 @@ type process struct {
 
 	links     []*link // by the node's edges; nil: not connected
 	sessions  []*session
-	tree      *tree.Tree // of the main topic
-	pushTimer time.Time  // when the earliest timer for the tree fires
+	pushTimer time.Time // when the earliest timer for the trees fires
 
 	batch     *queuedBatch // that waits for the disk, or nil
 	cutAfter  int          // if positive, the machine loses power after this many further transactions
@@ -81,7 +80,6 @@ func (s *Sim) start(n *node) {
 		p.topic[mainTopic].Topic = &holder.Topic{State: gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Topic: Main}))}
 		p.topic[mainTopic].Tree = tree.New(tree.Node{})
 	}
-	p.tree = p.topic[mainTopic].Tree
 	n.proc = p
 	n.said.forget()
 	if p.exitOn(p.Start()) {

@@ -1,12 +1,15 @@
-// This file drives the push tree of the main topic.
+// This file drives the push trees, and their shortcuts.
 
 package sim
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -16,7 +19,32 @@ func (driver) Limited(wire.ID) bool { return false }
 
 func (d driver) TakesPushes(peer wire.ID) bool {
 	l := d.p.linkTo(peer)
-	return l != nil && l.TakesBeats && d.Pushes()
+	return l != nil && (l.TakesBeats || l.conn.edge.shortcut) && d.Pushes()
+}
+
+func (driver) Lasting(wire.ID) bool { return true }
+
+// RoomForShortcuts allows shortcuts only in a network with a geography. Otherwise the latencies of the edges are unrelated.
+func (d driver) RoomForShortcuts() int {
+	const maxPeers = 64
+	if d.p.s.geography == nil {
+		return 0
+	}
+	return (maxPeers - len(d.p.Peers)) / 2
+}
+
+func (d driver) ChangeShortcuts(plan survey.Plan) {
+	s := d.p.s
+	for _, id := range plan.Close {
+		if l := d.p.linkTo(id); l != nil && !l.inOverlay() && !slices.Contains(l.conn.procs[l.other()].Survey.Kept(), d.p.Self) {
+			s.after(0, nil, l.conn.edge.drop)
+		}
+	}
+	for _, id := range plan.Dial {
+		e := s.edgeBetween(d.p.node, s.byID[id])
+		e.shortcut = e.transient
+		e.dial(0)
+	}
 }
 
 func (d driver) CanPush(peer wire.ID) bool { return d.p.linkTo(peer) != nil }
@@ -38,7 +66,7 @@ func (r *rumor) pushed() *wire.PushMessage {
 
 func (d driver) SendToSubscribers(tt *holder.Topic, owner wire.ID, m *wire.PushMessage) {
 	s := d.p.s
-	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: mainTopic, author: s.byID[owner], data: m.Data, at: publishedAt(m)}
+	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: topicOf(tt.Name), author: s.byID[owner], data: m.Data, at: publishedAt(m)}
 	for _, l := range d.p.links {
 		if l.takes(r) && !tt.Tree.Reaches(l.Owner) {
 			l.sendRumor(r, int(m.Signature[hopsAt])+1)
@@ -48,21 +76,37 @@ func (d driver) SendToSubscribers(tt *holder.Topic, owner wire.ID, m *wire.PushM
 
 // flushPushes sends the frames that are due, and sets a timer for the next ones.
 func (p *process) flushPushes() {
+	for _, t := range p.topic {
+		p.flushTree(t.Tree)
+	}
+}
+
+func (p *process) flushTree(t *tree.Tree) {
 	now := p.s.now()
-	for _, f := range p.tree.Frames(now) {
+	for _, f := range t.Frames(now) {
 		l := p.linkTo(f.To)
 		if l.pushes == nil {
 			l.pushes = l.open(pushSender{p, l}, func(other *process, st *stream) receiver {
 				return pushReceiver{other, st.linkOf(other)}
 			})
 		}
+		if p.node.dropsPushes && f.Topic == Main {
+			f.Messages = nil
+		}
 		p.node.Pushes++
 		p.node.PushBytes += uint64(l.pushes.send(l.side, &f.PushFrame, len(wire.MarshalPushFrame(&f.PushFrame))))
 	}
-	next := p.tree.Next()
+	next := t.Next()
 	if !next.IsZero() && (!p.pushTimer.After(now) || next.Before(p.pushTimer)) {
 		p.pushTimer = next
 		p.runAt(p.s.clock+max(next.Sub(now), time.Microsecond), func() {}) // every event ends in flushPushes
+	}
+}
+
+// losePushes reports to the trees that frames on l may have been lost.
+func (p *process) losePushes(l *link) {
+	for _, t := range p.topic {
+		t.Tree.Lost(l.Owner)
 	}
 }
 
@@ -76,7 +120,7 @@ func (pushSender) receive(any) {}
 
 func (s pushSender) ended(bool) {
 	s.link.pushes = nil
-	s.p.tree.Lost(s.link.Owner)
+	s.p.losePushes(s.link)
 }
 
 // pushReceiver is the end of a push stream that reads.
@@ -89,13 +133,13 @@ func (pushReceiver) ended(bool) {}
 
 func (r pushReceiver) receive(frame any) {
 	f, p, now := frame.(*wire.PushFrame), r.p, r.p.s.now()
-	if !p.node.holds(mainTopic) {
+	t, from := p.topic[topicOf(f.Topic)], r.link.Owner
+	if !p.node.holds(t.index) {
 		return
 	}
-	t, from := p.topic[mainTopic], r.link.Owner
-	p.tree.Receive(from, f, now)
+	t.Tree.Receive(from, f, now)
 	for i := range f.Updates {
-		if v := r.verify(wire.MarshalUpdate(&f.Updates[i])); v != nil {
+		if v := r.verify(t, wire.MarshalUpdate(&f.Updates[i])); v != nil {
 			p.spend(1, len(v.Update().Entries))
 			p.ReceivePushedUpdate(t.Topic, v, from, now)
 		}
@@ -103,11 +147,11 @@ func (r pushReceiver) receive(frame any) {
 	for _, sent := range f.Messages {
 		m := *sent
 		m.Signature[hopsAt]++
-		v := r.verify(m.Data)
+		v := r.verify(t, m.Data)
 		if v == nil {
 			return
 		}
-		seen, pushed := p.tree.Seen(&v.Update().Digest)
+		seen, pushed := t.Tree.Seen(&v.Update().Digest)
 		if seen {
 			p.s.spread.Redundant++
 		} else {
@@ -120,8 +164,8 @@ func (r pushReceiver) receive(frame any) {
 	}
 }
 
-func (r pushReceiver) verify(data []byte) *wire.Verified {
-	v, err := r.p.s.verifyEncoded(r.p.topic[mainTopic], data)
+func (r pushReceiver) verify(t *topic, data []byte) *wire.Verified {
+	v, err := r.p.s.verifyEncoded(t, data)
 	if err != nil {
 		r.p.s.fail("node %d pushed an update that does not verify: %v", r.link.peer.index, err)
 		return nil

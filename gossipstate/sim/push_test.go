@@ -92,16 +92,13 @@ var spreadCases = []spreadCase{
 	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, 300 + envelope},
 	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, 300 + envelope},
 	{"slow node", 100, nil, func(w *world) { w.SetCPU(0, CPU{Signature: 20 * ms}) }, 8 * ms, 300 * ms, 300 + envelope},
-	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, 300 + envelope},
+	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, 2 * (250 + envelope)}, // each change comes from two parents
 	{"loss", 100, func(w *world) { w.cfg.Loss = 0.05 }, nil, 50 * ms, 150 * ms, 300 + envelope},
 	{name: "two cores at 25", perSecond: 25, fault: twoCores},
 	{name: "two cores at 100", perSecond: 100, fault: twoCores},
 	{name: "two cores at 400", perSecond: 400, fault: twoCores},
 	{name: "two cores at 1600", perSecond: 1600, fault: twoCores},
 }
-
-// borrows reports whether the owners write too rarely to build trees of their own.
-func (c spreadCase) borrows() bool { return c.perSecond < 100 }
 
 func (c spreadCase) run(t tester, seed uint64, nodes int) (median, p99 time.Duration, bytes uint64) {
 	cfg := small(seed, nodes)
@@ -111,13 +108,8 @@ func (c spreadCase) run(t tester, seed uint64, nodes int) (median, p99 time.Dura
 		c.network(w)
 	}
 	w.start()
-	w.run(5 * time.Second)
+	w.awaitTrees()
 	w.writeInTurn(upTo(0, nodes), min(c.perSecond, 100), 2*time.Second)
-	if !c.borrows() {
-		w.writeInTurn(upTo(0, nodes), 2*nodes, time.Second)                // each owner then wants a tree
-		w.writeInTurn(upTo(0, nodes), 1, time.Duration(nodes)*time.Second) // and builds it
-		w.writeInTurn(upTo(0, nodes), 10, time.Second)
-	}
 	if c.fault != nil {
 		c.fault(w)
 	}

@@ -45,6 +45,8 @@ type Sim struct {
 	spread   Spread
 
 	breaks func(st *stream, side int) bool // whether a stream breaks instead of carrying its next frame from side; nil: no
+	// geography returns the latency between two nodes, for new edges. If it is nil, latencies are random.
+	geography func(a, b int) time.Duration
 
 	trace     uint64
 	events    uint64

@@ -9,6 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -37,6 +38,10 @@ type Env interface {
 	// TakesPushes reports whether this node exchanges pushes with peer, and CanPush whether a frame would be taken now.
 	TakesPushes(peer wire.ID) bool
 	CanPush(peer wire.ID) bool
+	// Lasting reports whether this node will leave the connection to peer open even if it is unused.
+	Lasting(peer wire.ID) bool
+	// RoomForShortcuts returns how many connections this node may add to shorten the trees.
+	RoomForShortcuts() int
 	// ExpectsPeers is as in replica.Config.
 	ExpectsPeers(empty bool) bool
 	// Unreachable returns the live holders of topic to which no chain of holders leads.
@@ -80,6 +85,8 @@ type Driver interface {
 	FetchOwn(tt *Topic, from wire.ID, want wire.Want)
 	// Dial starts to connect to a member.
 	Dial(member wire.ID)
+	// ChangeShortcuts carries out all of a plan but its publication.
+	ChangeShortcuts(survey.Plan)
 
 	Count(name, label string, n uint64)
 	Log(level Level, message string, args ...any)

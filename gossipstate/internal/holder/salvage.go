@@ -49,7 +49,10 @@ const accessLogPrefix = gossipstate.AccessPrefix + "log/"
 // listIntact reports whether none of the damaged records of a copy on members can belong to the access list. The damage may be in a
 // record's key, so only known keys count as harmless.
 func listIntact(c *store.Copy) bool {
-	harmless := []string{"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyCoord, limits.Key, memory.KeyFull, KeyHolds, liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey}
+	harmless := []string{
+		"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyCoord, KeyRoundTrips, limits.Key, memory.KeyFull, KeyHolds,
+		liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey,
+	}
 	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {
 		return !slices.Contains(harmless, d.Key) && !strings.HasPrefix(d.Key, accessLogPrefix)
 	})

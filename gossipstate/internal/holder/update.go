@@ -9,6 +9,7 @@ package holder
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -305,7 +306,7 @@ func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Re
 
 // notify passes the events of one change to the watchers.
 func (h *Holder) notify(tt *Topic, events []gossipstate.Event, cause Cause) {
-	if tt.Name == wire.Members && len(events) > 0 {
+	if tt.Name == wire.Members && slices.ContainsFunc(events, affectsMembership) {
 		h.membership++
 	}
 	for i := range events {
@@ -315,6 +316,8 @@ func (h *Holder) notify(tt *Topic, events []gossipstate.Event, cause Cause) {
 	}
 	h.driver.Notify(tt, events, cause)
 }
+
+func affectsMembership(e gossipstate.Event) bool { return e.Key != KeyRoundTrips }
 
 // observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
 func (tt *Topic) observe(old, d *gossipstate.Digest, fresh bool, now time.Time) {
@@ -343,6 +346,7 @@ func (h *Holder) membersChanged(d *gossipstate.Digest, a Arrival, now time.Time)
 	h.Transitions(transitions)
 	h.noteGone(d.Owner) // its topics may have changed
 	h.noteHolder(d.Owner)
+	h.readRoundTrips(d)
 }
 
 // onDisk describes the origin of a member that was loaded from the store.

@@ -11,6 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
@@ -58,4 +60,8 @@ type View struct {
 	Meter      load.Meter
 	membership uint64 // see MembershipVersion
 	Lists      *topiclist.Index
+
+	// The round trips between the members.
+	Graph  graph.Graph
+	Survey *survey.Survey
 }

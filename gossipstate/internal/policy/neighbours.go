@@ -124,8 +124,17 @@ func (n *Neighbours) backOff(p *Peer, now time.Time) {
 func (n *Neighbours) Opened() { n.opening-- }
 
 // Candidate returns a random peer that may be asked for a beat stream now, or nil. Peers that just ended one come last.
+//
+// Neighbours must not be chosen by distance, or a whole site could fail without a witness. A shortcut is therefore a candidate only
+// if there are too few other peers.
 func (n *Neighbours) Candidate(v View) *Peer {
-	eligible := func(p *Peer) bool { return p.mayOpenBeats(v.Now) }
+	others := 0
+	for _, p := range v.Peers {
+		if p.TakesBeats && !p.Shortcut {
+			others++
+		}
+	}
+	eligible := func(p *Peer) bool { return p.mayOpenBeats(v.Now) && (!p.Shortcut || others < n.wanted) }
 	if p := v.Peers.Random(n.rng, func(p *Peer) bool { return eligible(p) && v.Now.Sub(p.lostAt) >= liveness.GuestReturn }); p != nil {
 		return p
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -113,4 +114,17 @@ func TestNewOwnersDoNotDisplaceNeighbours(t *testing.T) {
 	require.Nil(t, f.nextExcess(f.neighbours(0)))
 	clear(f.isNew)
 	require.NotNil(t, f.nextExcess(f.neighbours(0)))
+}
+
+func TestShortcutsBecomeNeighboursOnlyIfThereAreTooFewOtherPeers(t *testing.T) {
+	const peers = 12
+	for others, wantShortcuts := range map[int]bool{NeighboursWanted: false, NeighboursWanted - 1: true} {
+		f := newFixture(peers)
+		for _, p := range f.Peers[others:] {
+			p.Shortcut = true
+		}
+		opened := f.neighbours(0).Open(f.View)
+		require.Len(t, opened, NeighboursWanted)
+		require.Equal(t, wantShortcuts, slices.ContainsFunc(opened, func(p *Peer) bool { return p.Shortcut }))
+	}
 }

@@ -23,6 +23,7 @@ type Peer struct {
 	Owner      wire.ID
 	TakesSyncs bool // it supports the sync protocol of this network
 	TakesBeats bool // it supports the beat protocol; followers do not
+	Shortcut   bool // the connection was chosen for its round trip
 
 	SyncAt      time.Time              // when the next sync is due; zero if none is scheduled
 	SyncBackoff time.Duration          // delay of the next sync, after syncs that repaired nothing

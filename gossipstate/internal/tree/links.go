@@ -1,4 +1,4 @@
-// This file follows the node's peers, and chooses which of their links serve which purpose.
+// This file follows the node's peers, and reports what it has measured on their links.
 
 package tree
 
@@ -9,37 +9,32 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// peersFor is how long a result of Node.Peers is used (guess).
-const peersFor = 250 * time.Millisecond
-
-// floodLinks returns the first links, which get floods and backup copies, and are the first to get announcements and grafts.
-func (t *Tree) floodLinks() []*link { return t.links[:min(len(t.links), Fanout)] }
-
-// chooseSample selects the links by which the load of the network is measured. They steer failure detection, so the choice must not
-// depend on distance, and further peers must not displace them.
-func (t *Tree) chooseSample() {
-	t.meter.Sample = t.meter.Sample[:0]
-	for _, l := range t.links[:min(len(t.links), Fanout)] {
-		t.meter.Sample = append(t.meter.Sample, &l.flow)
+// linkTo returns the link to a peer that may have just connected, or nil.
+func (t *Tree) linkTo(peer wire.ID, now time.Time) *link {
+	if !t.Reaches(peer) {
+		t.linksAt = time.Time{}
 	}
+	t.updateLinks(now)
+	return t.byPeer[peer]
 }
 
 // updateLinks follows Node.Peers. Only a tree that is in use calls it.
-//
-// A new link joins a tree by a graft or a flood. If it joined all trees at once, each connection for a sync would cause
-// duplicates of every owner.
 func (t *Tree) updateLinks(now time.Time) {
 	if now.Sub(t.linksAt) < peersFor {
 		return
 	}
-	old := t.links
+	old, listed := t.links, t.node.Graph.List(t.node.Self)
 	t.links, t.linksAt = nil, now
 	for _, peer := range t.node.Peers() {
 		if !t.Reaches(peer) {
 			t.byPeer[peer] = &link{peer: peer}
 			t.willAnnounce(now)
 		}
-		t.links = append(t.links, t.byPeer[peer])
+		l := t.byPeer[peer]
+		if claim, found := listed.Find(peer.Short()); found {
+			l.flow.Assume(claim.RoundTrip)
+		}
+		t.links = append(t.links, l)
 	}
 	t.chooseSample()
 	for _, l := range old {
@@ -47,6 +42,21 @@ func (t *Tree) updateLinks(now time.Time) {
 			t.remove(l)
 		}
 	}
+}
+
+// chooseSample selects the links by which the load of the network is measured, and moves them to the front. They steer failure detection,
+// so the choice must not depend on distance, and further peers must not displace them.
+func (t *Tree) chooseSample() {
+	t.meter.Sample = t.meter.Sample[:0]
+	var sample, others []*link
+	for _, l := range t.links {
+		if len(sample) < SampleSize && !t.node.IsShortcut(l.peer) {
+			sample, t.meter.Sample = append(sample, l), append(t.meter.Sample, &l.flow)
+		} else {
+			others = append(others, l)
+		}
+	}
+	t.links = append(sample, others...)
 }
 
 // Connected reports that Node.Peers may have a new peer.
@@ -63,21 +73,59 @@ func (t *Tree) Lost(peer wire.ID) {
 	}
 }
 
-// remove forgets l, and has the active owners of which it was the only parent flooded to this node again.
+// remove forgets l, and requests the messages of the active owners for which l was the parent from their second parents.
 func (t *Tree) remove(l *link) {
 	delete(t.byPeer, l.peer)
-	for _, r := range t.recent {
-		if len(r.parents) == 1 && r.parents[0] == l {
-			t.pending = true
-			for _, other := range t.floodLinks() {
-				other.graft(r.owner.Short())
-			}
-		}
-	}
 	for _, r := range t.routes {
-		r.children, r.parents, r.pruned = without(r.children, l), without(r.parents, l), without(r.pruned, l)
-		if r.bypass == l {
-			r.bypass = nil
+		delete(r.grafts, l)
+	}
+	for _, r := range t.recent {
+		if second := t.byPeer[r.place.SecondParent]; second != nil && r.place.Parent == l.peer {
+			second.graft(r.owner.Short())
+			t.pending = true
 		}
 	}
+}
+
+func (t *Tree) sample() []*link { return t.links[:len(t.meter.Sample)] }
+
+// Distance returns the round trip to peer, or false if it is not known yet. It has the link measured if that is due, so call it about
+// once a second for as long as the result is needed.
+func (t *Tree) Distance(peer wire.ID, now time.Time) (time.Duration, bool) {
+	l := t.byPeer[peer]
+	if l == nil {
+		l = t.linkTo(peer, now)
+	}
+	if l == nil {
+		return 0, false
+	}
+	l.flow.Measure()
+	t.pending = t.pending || l.flow.WantsSample(now)
+	return l.flow.Distance()
+}
+
+// Failing reports whether peer keeps failing to deliver the messages for which it is this node's parent, up to the latest
+// call of Expire.
+func (t *Tree) Failing(peer wire.ID) bool {
+	l := t.byPeer[peer]
+	return l != nil && l.record.failing
+}
+
+// record judges a link as a parent, by the messages that have expired.
+type record struct {
+	delivered, missed int // since the last call of judge
+	failures          int // periods with mostly missed messages, less those with mostly delivered ones
+	failing           bool
+}
+
+// judge ends a period of about a second.
+func (r *record) judge() {
+	switch r.failing = false; {
+	case r.missed > r.delivered:
+		r.failures = min(r.failures+1, failingAfter)
+		r.failing = r.failures == failingAfter
+	case r.delivered > 0:
+		r.failures = max(r.failures-1, 0)
+	}
+	r.delivered, r.missed = 0, 0
 }

@@ -9,33 +9,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const (
-	// AnnounceEvery is the least time between two rounds of announcements.
-	AnnounceEvery = 80 * time.Millisecond
-	// announceSlack is how long a round waits for a frame or a change to wake the node. Waking costs more than sending.
-	announceSlack = AnnounceEvery * 3 / 4
-	// A round waits up to gatherFor longer while fewer than roundMessages have arrived. At a low rate, there would
-	// otherwise be as many frames of announcements as of messages. It also does so while the node waits for a CPU.
-	roundMessages = 4
-	gatherFor     = 200 * time.Millisecond
-	// otherRounds is how many rounds cover all links that are not preferred. Every second round is theirs, so each
-	// learns of a message within KeepFor.
-	otherRounds = 8
-	// GraftAfter is how long an idle node waits for its parent to deliver an announced version (guess).
-	GraftAfter = 60 * time.Millisecond
-	// graftDelays is how many times the delay of the links and of the CPU is added to that. If all paths are slow,
-	// another parent is no faster.
-	graftDelays = 8
-	// maxGraftWait leaves time to request the message while it is kept.
-	maxGraftWait = KeepFor / 2
-)
-
-// announcer takes the links in turn. The preferred ones have turns of their own, however many others there are.
+// announcer takes the links in turn. Those of the sample have turns of their own, however many others there are.
 type announcer struct {
 	announceAt    time.Time // zero if there is nothing to announce
 	unannounced   int       // messages since the latest round
 	lagging       bool      // the node was waiting for a CPU at that round
-	group         int       // that had the latest round: 0 for the preferred links, 1 for the others
+	group         int       // that had the latest round: 0 for the sample, 1 for the others
 	latestInGroup [2]int
 }
 
@@ -71,7 +50,7 @@ func (t *Tree) announce(now time.Time) {
 		return
 	}
 	t.announceAt, t.unannounced = time.Time{}, 0
-	groups := [2][]*link{t.floodLinks(), t.links[len(t.floodLinks()):]}
+	groups := [2][]*link{t.sample(), t.links[len(t.sample()):]}
 	for range groups {
 		t.group = 1 - t.group
 		links, turn, listed := groups[t.group], &t.latestInGroup[t.group], 0
@@ -97,7 +76,7 @@ func (t *Tree) listRecent(l *link, now time.Time) bool {
 		if r.changed.Before(l.announcedAt) || len(l.haves) == wire.MaxFrameItems {
 			continue
 		}
-		if m := r.newestPush(); m != nil && t.canSend(l, m) {
+		if m := r.newestPush(); m != nil && t.needs(l, m) {
 			l.haves = append(l.haves, wire.PushVersion{Owner: r.owner.Short(), Version: m.digest.Version})
 		}
 	}
@@ -124,12 +103,20 @@ func (t *Tree) takeHaves(l *link, haves []wire.PushVersion, now time.Time) {
 		return
 	}
 	delay := max(l.flow.Queueing, t.Queueing(now)) + t.node.Load.Lag(now)
-	due := now.Add(min(GraftAfter+graftDelays*delay, maxGraftWait))
 	for _, have := range haves {
 		if t.lacks(have) && len(l.missing) < wire.MaxFrameItems {
-			l.missing = append(l.missing, missing{have, due})
+			wait := GraftAfter + t.parentOr(l, have.Owner).flow.RoundTrip() + graftDelays*delay
+			l.missing = append(l.missing, missing{have, now.Add(min(wait, maxGraftWait))})
 		}
 	}
+}
+
+// parentOr returns the link that was last the parent for an owner, or other if there is none.
+func (t *Tree) parentOr(other *link, owner wire.ShortID) *link {
+	if r := t.routes[owner]; r != nil && t.Reaches(r.place.Parent) {
+		return t.byPeer[r.place.Parent]
+	}
+	return other
 }
 
 // graftOverdue requests the versions that l has announced, and that have not arrived in time.

@@ -1,9 +1,6 @@
 package tree
 
 import (
-	"cmp"
-	"container/heap"
-	"encoding/binary"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -11,213 +8,62 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/flow"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/testnet/puretest"
 )
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }
 
-// member is a node whose copies are only version numbers.
-type member struct {
-	*Tree
-	id     wire.ID
-	peers  []wire.ID
-	held   map[wire.ID]wire.Version
-	frozen bool
-	tamper func(*wire.PushFrame) // changes the frames that it sends
-	handed []wire.Version        // to its subscribers
-	timer  time.Time
-}
-
-// event is the arrival of a frame, or a timer if it has none.
-type event struct {
-	at       time.Time
-	from, to *member
-	frame    *wire.PushFrame
-}
-
-type events []event
-
-func (e events) Len() int           { return len(e) }
-func (e events) Less(i, j int) bool { return e[i].at.Before(e[j].at) }
-func (e events) Swap(i, j int)      { e[i], e[j] = e[j], e[i] }
-func (e *events) Push(x any)        { *e = append(*e, x.(event)) }
-
-func (e *events) Pop() any {
-	last := (*e)[len(*e)-1]
-	*e = (*e)[:len(*e)-1]
-	return last
-}
-
-// network has links of 1 to 2 ms.
-type network struct {
-	members []*member
-	queue   events
-	now     time.Time
-	updates int // received
-	quiet   bool
-	limited bool
-	via     wire.ShortID // if not 0, all writes borrow this tree
-}
-
-func numberOf(id wire.ID) int { return int(binary.BigEndian.Uint32(id[:])) }
-
-func newNetwork(size int) *network {
-	n := &network{now: time.Unix(1_700_000_000, 0)}
-	for i := range size {
-		m := &member{held: map[wire.ID]wire.Version{}}
-		binary.BigEndian.PutUint32(m.id[:], uint32(i))
-		m.id[7] = 1 // a short ID of 0 names no tree
-		m.Tree = New(Node{
-			Topic: "main", Load: &load.Meter{},
-			Peers:    func() []wire.ID { return m.peers },
-			Exceeds:  func(*wire.Digest, wire.ID) bool { return false },
-			Writable: func(wire.ID) bool { return true },
-			Limited:  func(wire.ID) bool { return n.limited },
-			Busy:     func(time.Time) bool { return !n.quiet },
-			Update: func(owner wire.ID, after wire.Version) (wire.Update, bool) {
-				d := wire.Digest{Owner: owner, Generation: 1, Version: m.held[owner]}
-				return wire.Update{Digest: d, Previous: after, Entries: make([]wire.Entry, 1)}, d.Version > after
-			},
-		})
-		n.members = append(n.members, m)
-	}
-	return n
-}
-
-func (n *network) connect(i, j int) {
-	if a, b := n.members[i], n.members[j]; a != b && !slices.Contains(a.peers, b.id) {
-		a.peers, b.peers = append(a.peers, b.id), append(b.peers, a.id)
-	}
-}
-
-// newOverlay returns a network that consists of three random rings.
-func newOverlay(size int) *network {
-	n, rng := newNetwork(size), rand.New(rand.NewPCG(1, 2))
-	for range 3 {
-		ring := rng.Perm(size)
-		for i := range ring {
-			n.connect(ring[i], ring[(i+1)%size])
+func TestEachChangeOfABusyTopicOnOneSiteArrivesOnce(t *testing.T) {
+	for _, size := range []int{3, 20, 100} {
+		n := newOverlay(size)
+		for i := range size {
+			n.write(i, 20*time.Millisecond)
+			require.Zero(t, n.behind(i, 1))
 		}
-	}
-	return n
-}
-
-func (n *network) flush(m *member) {
-	for _, f := range m.Frames(n.now) {
-		if m.tamper != nil {
-			m.tamper(&f.PushFrame)
-		}
-		latency := time.Millisecond + time.Duration((numberOf(m.id)^numberOf(f.To))%1000)*time.Microsecond
-		heap.Push(&n.queue, event{n.now.Add(latency), m, n.members[numberOf(f.To)], &f.PushFrame})
-	}
-	if next := m.Next(); !next.IsZero() && !next.Equal(m.timer) {
-		m.timer = next
-		heap.Push(&n.queue, event{at: next, to: m})
+		n.run(2 * time.Second)
+		require.Equal(t, size*(size-1), n.updates)
+		require.Empty(t, n.queue, "nothing is sent or scheduled without changes")
 	}
 }
 
-func (n *network) run(d time.Duration) {
-	end := n.now.Add(d)
-	for len(n.queue) > 0 && n.queue[0].at.Before(end) {
-		e := heap.Pop(&n.queue).(event)
-		if n.now = e.at; e.to.frozen {
-			continue
-		}
-		if e.frame != nil {
-			e.to.Receive(e.from.id, e.frame, n.now)
-			for _, message := range e.frame.Messages {
-				n.updates++
-				e.to.take(message, e.from.id, n.now)
-			}
-		}
-		n.flush(e.to)
-	}
-	n.now = end
-}
-
-// messageOf returns a message whose data is its owner, and whose sequence number is its version.
-func messageOf(owner wire.ID, version wire.Version) *wire.PushMessage {
-	m := &wire.PushMessage{Data: owner[:]}
-	binary.BigEndian.PutUint64(m.Seqno[:], uint64(version))
-	return m
-}
-
-func updateOf(m *wire.PushMessage) *wire.Update {
-	version := wire.Version(binary.BigEndian.Uint64(m.Seqno[:]))
-	return &wire.Update{Digest: wire.Digest{Owner: wire.ID(m.Data), Generation: 1, Version: version}, Previous: version - 1}
-}
-
-func (m *member) take(message *wire.PushMessage, from wire.ID, now time.Time) {
-	u := updateOf(message)
-	owner := u.Digest.Owner
-	if _, pushed := m.Seen(&u.Digest); pushed {
-		m.Redundant(from, owner.Short(), message, now)
-		return
-	}
-	a := Arrival{Own: owner == m.id, Pushed: true, Via: message.Via, Held: m.held[owner]}
-	m.Take(Message{Owner: owner, From: from, Signed: message}, u, a, now)
-	for _, ready := range m.Ready() {
-		version := updateOf(ready.Signed).Digest.Version
-		m.held[ready.Owner], m.handed = version, append(m.handed, version)
+func TestSecondCopiesAreSentOnlyWhereTheyAreWorthTheirCost(t *testing.T) {
+	const size = 40
+	for name, c := range map[string]struct {
+		quiet           bool
+		distance        time.Duration
+		padding, copies int
+	}{
+		"quiet topic on one site": {quiet: true, copies: 2},
+		"busy topic on one site":  {copies: 1},
+		"busy topic, far apart":   {distance: 40 * time.Millisecond, copies: 2},
+		"large message":           {quiet: true, distance: 40 * time.Millisecond, padding: secondCopyBytes, copies: 1},
+	} {
+		n := newOverlay(size)
+		n.quiet, n.distance, n.padding = c.quiet, c.distance, c.padding
+		n.publish()
+		n.write(0, 2*time.Second)
+		require.Zero(t, n.behind(0, 1), name)
+		require.LessOrEqual(t, n.updates, c.copies*(size-1), name)
+		require.Greater(t, n.updates, c.copies*(size-1)*3/4, name) // a second parent sends nothing to the peer that has reached it first
 	}
 }
 
-// versions returns 1 to last.
-func versions(last wire.Version) (all []wire.Version) {
-	for v := range last {
-		all = append(all, v+1)
+func TestSecondParentsPassAnyFrozenMemberBeforeARepair(t *testing.T) {
+	const size = 60
+	for frozen := 1; frozen < size; frozen++ {
+		n := newOverlay(size)
+		n.quiet, n.members[frozen].frozen = true, true
+		n.write(0, GraftAfter/2)
+		require.Zero(t, n.behind(0, 1), "member %d is frozen", frozen)
 	}
-	return all
 }
 
-// settle makes member 0 write until all trials have ended, and resets the count of updates.
-func (n *network) settle() {
-	for range 3 * trialMessages {
-		n.write(0, 50*time.Millisecond)
-	}
-	n.updates = 0
-}
-
-// write makes member i change, and runs the network for d.
-func (n *network) write(i int, d time.Duration) {
-	m := n.members[i]
-	message := messageOf(m.id, m.held[m.id]+1)
-	message.Via = cmp.Or(n.via, m.Via(m.id, n.now))
-	m.take(message, m.id, n.now)
-	n.flush(m)
-	n.run(d)
-}
-
-// behind counts the running members that lack a version of member i.
-func (n *network) behind(i int, version wire.Version) (count int) {
-	for _, m := range n.members {
-		if !m.frozen && m.held[n.members[i].id] < version {
-			count++
-		}
-	}
-	return count
-}
-
-func TestTenThousandMembersGetEachChangeOnce(t *testing.T) {
-	const size = 10_000
-	n := newOverlay(size)
-	n.write(0, 30*time.Millisecond)
-	require.Zero(t, n.behind(0, 1))
-	n.updates = 0
-	n.write(0, 20*time.Millisecond)
-	require.Zero(t, n.behind(0, 2))
-	n.run(time.Second)
-	require.Equal(t, size-1, n.updates)
-	require.Empty(t, n.queue, "nothing is sent or scheduled without changes")
-}
-
-func TestChangesGoAroundFrozenMembers(t *testing.T) {
+func TestGraftsGoAroundFrozenMembersAndEndAfterTheyThaw(t *testing.T) {
 	n := newOverlay(200)
-	n.write(0, time.Second)
-	for _, child := range n.members[0].peers[:3] {
+	frozen := n.members[0].peers[:3]
+	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = true
 	}
 	for range 6 {
@@ -225,18 +71,105 @@ func TestChangesGoAroundFrozenMembers(t *testing.T) {
 	}
 	require.Zero(t, n.behind(0, 2), "after 300 ms")
 	n.settle()
-	n.write(0, 50*time.Millisecond)
-	require.Zero(t, n.behind(0, 32))
-	require.Equal(t, 196, n.updates, "it is a tree again")
+	n.write(0, 30*time.Millisecond)
+	require.Zero(t, n.behind(0, 31), "the grafted links deliver without a repair")
 
-	n.run(pruneTakes)
-	for _, m := range n.members {
-		m.routes[n.members[0].id.Short()].pushes = floodEvery
+	for _, child := range frozen {
+		n.members[numberOf(child)].frozen = false
 	}
-	n.settle()
-	n.write(0, 12*time.Millisecond)
-	require.Zero(t, n.behind(0, 57), "a flood has shortened the paths")
-	require.Equal(t, 196, n.updates)
+	for range 4 {
+		n.write(0, graftFor)
+	}
+	n.updates = 0
+	n.write(0, time.Second)
+	require.Equal(t, 199, n.updates)
+}
+
+func TestMembersOutsideTheGraphGetAndSendChangesWithoutARepair(t *testing.T) {
+	for name, outside := range map[string][]int{"one": {5}, "some": {1, 2, 3, 4, 5, 6, 7}, "all": rand.Perm(30)} {
+		n := newOverlay(30)
+		for _, i := range outside {
+			n.graph.Set(n.members[i].id, graph.List{})
+		}
+		for writer := range n.members {
+			n.write(writer, GraftAfter/2)
+			require.Zero(t, n.behind(writer, 1), "%s outside, writer %d", name, writer)
+		}
+	}
+}
+
+func TestAConnectionOutsideTheGraphCarriesNoDuplicates(t *testing.T) {
+	n := newOverlay(20)
+	for i := range 10 {
+		n.connect(i, 10+i)
+	}
+	n.write(1, 2*time.Second)
+	require.Equal(t, 19, n.updates)
+}
+
+func TestTheWaitBeforeAGraftGrowsWithTheRoundTrip(t *testing.T) {
+	for _, distance := range []time.Duration{0, 100 * time.Millisecond} {
+		n := newNetwork(2)
+		n.connect(0, 1)
+		n.distance = distance
+		n.publish()
+		m, due := n.members[0], n.now.Add(GraftAfter+2*distance)
+		m.Receive(n.members[1].id, &wire.PushFrame{Haves: []wire.PushVersion{{Owner: 7, Version: 1}}}, n.now)
+		require.Empty(t, m.Frames(due.Add(-time.Millisecond)))
+		require.Len(t, m.Frames(due), 1)
+	}
+}
+
+func TestOnlyAParentThatDropsMessagesIsFailing(t *testing.T) {
+	n := newOverlay(30)
+	n.quiet = true
+	dropper := n.members[numberOf(n.members[0].peers[0])]
+	dropper.tamper = func(f *wire.PushFrame) { f.Messages = nil }
+	for range int(KeepFor.Seconds()) + failingAfter + 1 {
+		n.write(0, time.Second)
+		for _, m := range n.members {
+			m.Expire(n.now)
+		}
+	}
+	accusers := 0
+	for _, m := range n.members {
+		for _, peer := range m.peers {
+			if m.Failing(peer) {
+				require.Equal(t, dropper.id, peer)
+				accusers++
+			}
+		}
+	}
+	require.Positive(t, accusers)
+}
+
+func TestOneCallOfFramesComputesFewTreesOfALargeNetwork(t *testing.T) {
+	const writers = 20
+	n := newOverlay(searchBudget)
+	m := n.members[0]
+	for _, writer := range n.members[1 : 1+writers] {
+		m.take(messageOf(writer.id, 1), m.peers[0], n.now)
+	}
+	for left := writers - 1; left > 0; left-- {
+		m.Frames(n.now)
+		require.Len(t, m.unrouted, left)
+		require.Equal(t, n.now, m.Next())
+	}
+}
+
+func TestALargeNetworkKeepsItsTreesForAWhileAfterTheGraphHasChanged(t *testing.T) {
+	n := newOverlay(2000)
+	m := n.members[0]
+	searchesAfter := func(d time.Duration) bool {
+		n.now = n.now.Add(d)
+		n.write(0, 0)
+		return m.searched > 0
+	}
+	require.True(t, searchesAfter(0))
+	n.graph.Set(n.members[1].id, graph.List{})
+	require.False(t, searchesAfter(1000*outdatedPerMember))
+	require.True(t, searchesAfter(1000*outdatedPerMember))
+	require.False(t, searchesAfter(time.Minute), "the graph has not changed again")
 }
 
 func TestEveryLeafOfAHubGetsALoneMessageWhileItIsKept(t *testing.T) {
@@ -270,28 +203,12 @@ func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the liars answer each other without end, which takes long")
 	}
-	t.Run("own tree", func(t *testing.T) { testLiars(t, 200, newOverlay) })
-	t.Run("borrowed from a liar", func(t *testing.T) {
-		testLiars(t, 50, func(size int) *network {
-			n := newOverlay(size)
-			n.write(size-1, time.Second)
-			n.via = n.members[size-1].id.Short()
-			for _, m := range n.members {
-				m.handed = nil
-			}
-			return n
-		})
-	})
-}
-
-func testLiars(t *testing.T, writes wire.Version, newOverlay func(size int) *network) {
-	const size = 40
+	const size, writes = 40, 200
 	honest := newOverlay(size).medianDelay(writes)
 	for name, drops := range map[string]func(wire.Version) bool{
 		"always":               func(wire.Version) bool { return true },
-		"once they are parent": func(v wire.Version) bool { return v > 4 },
+		"after a good start":   func(v wire.Version) bool { return v > 4 },
 		"every second message": func(v wire.Version) bool { return v%2 == 0 },
-		"after each trial":     func(v wire.Version) bool { return v%(trialMessages+3) == 0 },
 	} {
 		n := newOverlay(size)
 		for _, m := range n.members[size*7/10:] {
@@ -315,7 +232,7 @@ func TestRepeatedGraftsGetEachMessageOnce(t *testing.T) {
 	n.settle()
 	owner := n.members[0].id.Short()
 	for range 10 {
-		n.members[0].Receive(n.members[1].id, &wire.PushFrame{Prunes: []wire.ShortID{owner}, Grafts: []wire.PushVersion{{Owner: owner}}}, n.now)
+		n.members[0].Receive(n.members[1].id, &wire.PushFrame{Grafts: []wire.PushVersion{{Owner: owner}}}, n.now)
 		n.flush(n.members[0])
 		n.run(10 * time.Millisecond)
 	}
@@ -394,43 +311,4 @@ func TestAFloodOfAnnouncementsDoesNotHideThoseOfAnotherLink(t *testing.T) {
 	m.Receive(honest, &wire.PushFrame{Haves: []wire.PushVersion{have}}, n.now)
 	graft := Frame{honest, wire.PushFrame{Topic: "main", Grafts: []wire.PushVersion{{Owner: 7}}}}
 	require.Contains(t, m.Frames(n.now.Add(GraftAfter)), graft)
-}
-
-func TestLateAcknowledgementsOfAMinoritySlowNothingDown(t *testing.T) {
-	n := newNetwork(30)
-	for peer := 1; peer < 30; peer++ {
-		n.connect(0, peer)
-	}
-	n.write(0, KeepFor)
-	m := n.members[0]
-	for _, late := range n.members[1+Fanout/2:] { // half of the preferred links, and all others
-		late.frozen = true
-	}
-	for range 3 * flow.AskEvery {
-		n.write(0, 2*flow.FullAfter)
-		for _, l := range m.links[Fanout/2:] {
-			m.Receive(l.peer, &wire.PushFrame{Ack: l.flow.Asked}, n.now)
-		}
-	}
-	require.Positive(t, m.links[Fanout-1].flow.Queueing-flow.Slack)
-	require.Zero(t, m.Queueing(n.now))
-	require.Zero(t, m.node.Load.Grace())
-}
-
-func TestLateAcknowledgementsShowFullLinksUnlessTheNodeIsShortOfCPU(t *testing.T) {
-	for _, lag := range []time.Duration{0, load.SaturatedLag} {
-		n := newNetwork(3)
-		n.connect(0, 1)
-		n.connect(0, 2)
-		for range flow.AskEvery {
-			n.write(0, 10*time.Millisecond)
-		}
-		n.write(0, 0)
-		m, late := n.members[0], n.now.Add(2*flow.FullAfter)
-		m.node.Load.Queued(lag, late)
-		for _, l := range m.links {
-			m.Receive(l.peer, &wire.PushFrame{Ack: l.flow.Asked}, late)
-		}
-		require.Equal(t, lag == 0, m.node.Load.Grace() > 0, "lag %v", lag)
-	}
 }

@@ -19,7 +19,7 @@ const (
 	askBytes = 2 << 10
 	// AskTimeout is the time after which an acknowledgement counts as lost (guess).
 	AskTimeout = 2 * time.Second
-	// firstRoundTrip is assumed until one has been measured (guess).
+	// firstRoundTrip is added to the assumed round trip until one has been measured (guess).
 	firstRoundTrip = 100 * time.Millisecond
 
 	// jitter is by how much round trips vary without any queue (guess).
@@ -50,10 +50,18 @@ type Link struct {
 	measured bool
 	least    time.Duration // round trip
 	latest   time.Duration // excess over least
+	distance distance
 }
 
-// RoundTrip returns the round trip without queues. ok is false until an acknowledgement has arrived.
-func (l *Link) RoundTrip() (least time.Duration, ok bool) { return l.least, l.measured }
+// Assume sets the round trip that counts until one has been measured.
+func (l *Link) Assume(roundTrip time.Duration) {
+	if !l.measured {
+		l.least = roundTrip
+	}
+}
+
+// RoundTrip returns the round trip without queues. Until an acknowledgement has arrived, it is the assumed one or 0.
+func (l *Link) RoundTrip() time.Duration { return l.least }
 
 // Sent records a frame with changes.
 func (l *Link) Sent(now time.Time) {
@@ -65,13 +73,17 @@ func (l *Link) Sent(now time.Time) {
 func (l *Link) Ask(now time.Time) uint64 {
 	l.Asked++
 	l.askedAt, l.probedAt, l.unasked = now, now, 0
+	l.distance.requested()
 	return l.Asked
 }
 
+// awaits reports whether an acknowledgement is outstanding, and does not count as lost yet.
+func (l *Link) awaits(now time.Time) bool { return now.Sub(l.askedAt) < AskTimeout }
+
 func (l *Link) overdue(tolerated time.Duration, now time.Time) bool {
-	expected := firstRoundTrip + tolerated
-	if l.measured {
-		expected = l.least + tolerated
+	expected := l.least + tolerated
+	if !l.measured {
+		expected += firstRoundTrip
 	}
 	waited := now.Sub(l.askedAt)
 	return waited > expected && waited < AskTimeout
@@ -94,6 +106,9 @@ func (m *Meter) Acknowledged(l *Link, number uint64, now time.Time) (full bool) 
 	took := now.Sub(l.askedAt)
 	if !l.measured || took < l.least {
 		l.measured, l.least = true, took
+	}
+	if l.distance.wanted {
+		l.distance.add(took)
 	}
 	queued := took - l.least
 	l.least += min(queued, maxSample) / 256    // the path may have become longer
@@ -142,9 +157,12 @@ func (m *Meter) Overload(now time.Time) time.Duration {
 	return max(m.Queueing(now)-m.tolerated(now), 0)
 }
 
+// Overloaded reports whether the network has had long queues that have not drained yet.
+func (m *Meter) Overloaded(now time.Time) bool { return now.Sub(m.overloadedAt) < drainedFor }
+
 // tolerated returns the queueing delay that causes no rest at present.
 func (m *Meter) tolerated(now time.Time) time.Duration {
-	if now.Sub(m.overloadedAt) < drainedFor {
+	if m.Overloaded(now) {
 		return jitter
 	}
 	return Slack
@@ -169,8 +187,10 @@ type Frame struct {
 // WantsAck reports whether f should request an acknowledgement on l.
 func (m *Meter) WantsAck(l *Link, f Frame, now time.Time) bool {
 	switch {
-	case now.Sub(l.askedAt) < AskTimeout: // one is awaited
+	case l.awaits(now):
 		return false
+	case l.WantsSample(now):
+		return true
 	case !f.HasChanges: // all changes may use one link, which must not decide the median alone
 		return f.HasAnnouncements && now.Sub(m.queuedAt) < AskTimeout
 	case !l.measured, l.unasked >= AskEvery, f.Bytes > askBytes:

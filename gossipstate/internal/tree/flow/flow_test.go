@@ -23,14 +23,12 @@ func TestDistanceIsNotQueueing(t *testing.T) {
 	const far = 300 * time.Millisecond
 	l, now := &Link{}, time.Unix(1e9, 0)
 	m := &Meter{Sample: []*Link{l}}
-	_, measured := l.RoundTrip()
-	require.False(t, measured)
+	require.Zero(t, l.RoundTrip())
 
 	for range 20 {
 		exchange(m, l, &now, far)
 	}
-	roundTrip, _ := l.RoundTrip()
-	require.Equal(t, far, roundTrip)
+	require.Equal(t, far, l.RoundTrip())
 	require.Zero(t, m.Queueing(now))
 
 	exchange(m, l, &now, 3*far)
@@ -49,4 +47,38 @@ func TestLinkWaitsWhileItsAcknowledgementIsOverdue(t *testing.T) {
 	inTime, overdue := now.Add(roundTrip+Slack), now.Add(roundTrip+2*Slack)
 	require.False(t, m.SendAt(l, inTime).After(inTime))
 	require.Equal(t, now.Add(AskTimeout), m.SendAt(l, overdue))
+}
+
+// measure answers each sample that l wants during a period with the next of roundTrips, and returns how many it has wanted.
+func measure(l *Link, now *time.Time, period time.Duration, roundTrips ...time.Duration) (samples int) {
+	l.Measure()
+	for end := now.Add(period); now.Before(end); *now = now.Add(100 * time.Millisecond) {
+		if l.WantsSample(*now) {
+			exchange(&Meter{}, l, now, roundTrips[samples%len(roundTrips)])
+			samples++
+		}
+	}
+	return samples
+}
+
+func TestDistanceIsTheLeastRecentRoundTrip(t *testing.T) {
+	const ms = time.Millisecond
+	l, now := &Link{}, time.Unix(1e9, 0)
+	_, known := l.Distance()
+	require.False(t, known)
+
+	measure(l, &now, time.Second, 90*ms, 40*ms, 200*ms)
+	distance, _ := l.Distance()
+	require.Equal(t, 40*ms, distance)
+
+	require.Less(t, measure(l, &now, time.Hour, 80*ms), 12)
+	distance, _ = l.Distance()
+	require.Equal(t, 80*ms, distance, "the path has become longer")
+}
+
+func TestANearLinkIsMeasuredOnlyUntilThatIsKnown(t *testing.T) {
+	l, now := &Link{}, time.Unix(1e9, 0)
+	require.Equal(t, 2, measure(l, &now, time.Hour, 50*time.Millisecond, time.Millisecond))
+	distance, _ := l.Distance()
+	require.Equal(t, time.Millisecond, distance)
 }

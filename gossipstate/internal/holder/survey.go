@@ -1,0 +1,99 @@
+// This file connects the survey of round trips to the state, the push trees and the driver.
+
+package holder
+
+import (
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// KeyRoundTrips is the key on members of a node's graph.List.
+const KeyRoundTrips = "push/peers"
+
+func (h *Holder) newSurvey() *survey.Survey {
+	return survey.New(survey.Node{
+		Self: h.Self, Graph: &h.Graph, View: h.Members().Tree.View, Distance: h.Members().Tree.Distance, LacksEdges: h.lacksEdges,
+	}, h.rng)
+}
+
+// readRoundTrips updates the graph from the copy under d on members.
+func (h *Holder) readRoundTrips(d *wire.Digest) {
+	if h.env.Pushes() {
+		h.Graph.Set(d.Owner, graph.Decode(h.Described(d.Owner, KeyRoundTrips), d.Generation))
+	}
+}
+
+// isLiveHolder reports whether a member takes part in the trees of a topic.
+func (h *Holder) isLiveHolder(member wire.ID, topic string) bool {
+	return h.Live.Status(member) == liveness.Alive && h.Lists.Holding(member, topic) == topiclist.Holds
+}
+
+func (h *Holder) takesPushes(p *policy.Peer) bool {
+	return h.env.TakesPushes(p.Owner) && h.IsMember(p.Owner)
+}
+
+func (h *Holder) lacksEdges(peer wire.ID) bool {
+	return slices.ContainsFunc(h.names, func(topic string) bool {
+		return h.isLiveHolder(peer, topic) && min(h.countEdges(h.Self, topic), h.countEdges(peer, topic)) < survey.EnoughEdges
+	})
+}
+
+func (h *Holder) countEdges(member wire.ID, topic string) (count int) {
+	for other := range h.Graph.Adjacent(member) {
+		if other == h.Self || h.isLiveHolder(other, topic) {
+			count++
+		}
+	}
+	return count
+}
+
+// maintainSurvey measures and publishes this node's round trips, and maintains its shortcuts.
+func (h *Holder) maintainSurvey(now time.Time) {
+	if !h.env.Pushes() || !h.Me.Beating() {
+		return
+	}
+	plan := h.Survey.Step(survey.Input{Now: now, Peers: h.surveyedPeers(), Room: h.env.RoomForShortcuts(), Lagging: h.Meter.Lag(now) > 0})
+	for _, p := range h.Peers {
+		p.Shortcut = h.Survey.IsShortcut(p.Owner)
+	}
+	h.driver.ChangeShortcuts(plan)
+	if plan.Publish == nil {
+		return
+	}
+	if err := h.Announce(KeyRoundTrips, string(plan.Publish.Encode(h.Me.Generation)), now); err != nil {
+		h.driver.Log(Debug, "cannot publish the round trips to this node's peers; will retry", "error", err)
+	}
+}
+
+func (h *Holder) surveyedPeers() []survey.Peer {
+	peers := make([]survey.Peer, 0, len(h.Peers))
+	for _, p := range h.Peers {
+		if !h.takesPushes(p) {
+			continue
+		}
+		isNeighbour := p.Stream != nil
+		peers = append(peers, survey.Peer{
+			ID: p.Owner, Trusted: isNeighbour || h.proven(p.Owner), Lasting: isNeighbour || h.env.Lasting(p.Owner),
+			Limited: h.env.Limited(p.Owner), InUse: isNeighbour || p.InSession(),
+			Failing: slices.ContainsFunc(h.all[1:], func(tt *Topic) bool { return tt.Tree.Failing(p.Owner) }),
+		})
+	}
+	return peers
+}
+
+// onlyRoundTrips reports whether the unpublished part of the rumor u on members is a new list of round trips and nothing else.
+func onlyRoundTrips(u *wire.Update, published wire.Version) bool {
+	if len(u.Entries) == 0 || u.Digest.Version != published+1 {
+		return false
+	}
+	last := &u.Entries[len(u.Entries)-1]
+	sharesVersion := len(u.Entries) > 1 && u.Entries[len(u.Entries)-2].Version == last.Version
+	return last.Key == KeyRoundTrips && last.Version == u.Digest.Version && !sharesVersion && u.Digest.Floor <= published
+}

@@ -1,0 +1,210 @@
+package survey
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/testnet/puretest"
+)
+
+func TestPure(t *testing.T) { puretest.Check(t, ".") }
+
+const ms = time.Millisecond
+
+// idOf returns IDs in the order of the numbers. The node under test is 0.
+func idOf(member int) (id wire.ID) {
+	binary.BigEndian.PutUint64(id[:], uint64(member+1))
+	return id
+}
+
+// scene is a node with EnoughEdges near peers, through the first of which it reaches 20 more members.
+type scene struct {
+	*Survey
+	in         Input
+	graph      graph.Graph
+	roundTrips map[wire.ID]time.Duration // a dial of a member without one fails
+	dead       map[wire.ID]bool
+	dialled    []wire.ID
+}
+
+const firstRemote, members = EnoughEdges + 1, EnoughEdges + 21
+
+func newScene(toRemotes time.Duration) *scene {
+	s := &scene{in: Input{Now: time.Unix(1e9, 0), Room: 24}, roundTrips: map[wire.ID]time.Duration{}, dead: map[wire.ID]bool{}}
+	s.Survey = New(Node{
+		Self: idOf(0), Graph: &s.graph, LacksEdges: func(wire.ID) bool { return false },
+		View: func(time.Time) graph.View { return s.graph.View(idOf(0), func(id wire.ID) bool { return !s.dead[id] }) },
+		Distance: func(peer wire.ID, _ time.Time) (time.Duration, bool) {
+			roundTrip, known := s.roundTrips[peer]
+			return roundTrip, known
+		},
+	}, rand.New(rand.NewPCG(1, 2)))
+	for peer := 1; peer < firstRemote; peer++ {
+		s.connect(peer, ms)
+		s.claim(peer, 0, 0)
+	}
+	for remote := firstRemote; remote < members; remote++ {
+		s.claim(1, remote, toRemotes)
+		s.claim(remote, 1, toRemotes)
+	}
+	return s
+}
+
+func (s *scene) claim(from, to int, roundTrip time.Duration) {
+	peers := append(slices.Clone(s.graph.List(idOf(from)).Peers), graph.Peer{ID: idOf(to).Short(), RoundTrip: roundTrip})
+	slices.SortFunc(peers, func(a, b graph.Peer) int { return int(a.ID) - int(b.ID) })
+	s.graph.Set(idOf(from), graph.List{TakesShortcuts: true, Peers: peers})
+}
+
+func (s *scene) connect(member int, roundTrip time.Duration) {
+	s.roundTrips[idOf(member)] = roundTrip
+	s.in.Peers = append(s.in.Peers, Peer{ID: idOf(member), Trusted: true, Lasting: true})
+}
+
+func (s *scene) disconnect(id wire.ID) {
+	s.in.Peers = slices.DeleteFunc(s.in.Peers, func(p Peer) bool { return p.ID == id })
+}
+
+// run carries out the plans of a period, and returns how many lists were published.
+func (s *scene) run(period time.Duration) (publications int) {
+	for end := s.in.Now.Add(period); s.in.Now.Before(end); s.in.Now = s.in.Now.Add(time.Second) {
+		plan := s.Step(s.in)
+		for _, id := range plan.Close {
+			s.disconnect(id)
+		}
+		for _, id := range plan.Dial {
+			s.dialled = append(s.dialled, id)
+			if _, answers := s.roundTrips[id]; answers {
+				s.in.Peers = append(s.in.Peers, Peer{ID: id, Trusted: true, Lasting: true})
+			}
+		}
+		if plan.Publish != nil {
+			s.graph.Set(idOf(0), *plan.Publish)
+			publications++
+		}
+	}
+	return publications
+}
+
+func (s *scene) published(member int) (graph.Peer, bool) {
+	return s.graph.List(idOf(0)).Find(idOf(member).Short())
+}
+
+func TestANodePublishesAgainOnlyForAGoodReason(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*scene)
+		publishes bool
+	}{
+		"nothing changes":                 {func(*scene) {}, false},
+		"a round trip changes a little":   {func(s *scene) { s.roundTrips[idOf(2)] = 12 * ms }, false},
+		"a round trip changes much":       {func(s *scene) { s.roundTrips[idOf(2)] = 50 * ms }, true},
+		"a connection saves nothing":      {func(s *scene) { s.connect(firstRemote, 90*ms) }, false},
+		"a connection saves much":         {func(s *scene) { s.connect(firstRemote, 20*ms) }, true},
+		"a new member lists this node":    {func(s *scene) { s.connect(members, ms); s.claim(members, 0, 0) }, true},
+		"a peer publishes no list":        {func(s *scene) { s.connect(members, ms) }, false},
+		"the edge to a live member ends":  {func(s *scene) { s.disconnect(idOf(2)) }, true},
+		"the edge to a dead member ends":  {func(s *scene) { s.disconnect(idOf(2)); s.dead[idOf(2)] = true }, false},
+		"a peer has withdrawn the edge":   {func(s *scene) { s.disconnect(idOf(2)); s.graph.Set(idOf(2), graph.List{}) }, false},
+		"a relay begins to limit an edge": {func(s *scene) { s.in.Peers[1].Limited = true }, true},
+		"a connection is back at once": {func(s *scene) {
+			s.disconnect(idOf(2))
+			s.run(time.Second)
+			s.connect(2, ms)
+		}, false},
+	} {
+		s := newScene(100 * ms)
+		s.in.Room = 0
+		require.Equal(t, 1, s.run(time.Minute), name)
+		c.change(s)
+		if got := s.run(time.Hour); c.publishes {
+			require.Equal(t, 1, got, name)
+		} else {
+			require.Zero(t, got, name)
+		}
+	}
+}
+
+func TestAFailingPeerIsAvoidedForAWhile(t *testing.T) {
+	s := newScene(0)
+	s.run(time.Minute)
+	s.in.Peers[0].Failing = true
+	s.run(time.Second)
+	s.in.Peers[0].Failing = false
+	s.run(maxDelay)
+	claim, _ := s.published(1)
+	require.True(t, claim.Avoid)
+
+	require.Zero(t, s.run(avoidFor-time.Minute))
+	s.run(2 * time.Minute)
+	claim, _ = s.published(1)
+	require.False(t, claim.Avoid)
+}
+
+func TestANodeKeepsTheNearestOfTheMembersThatItTries(t *testing.T) {
+	s := newScene(200 * ms)
+	for remote := firstRemote; remote < members; remote++ {
+		s.roundTrips[idOf(remote)] = time.Duration(remote) * 8 * ms
+	}
+	require.Equal(t, 2, s.run(time.Hour))
+	require.Len(t, s.dialled, trialBurst)
+	slices.SortFunc(s.dialled, wire.ID.Compare)
+	require.Equal(t, s.dialled[:MaxShortcuts], s.Kept())
+	require.Len(t, s.in.Peers, EnoughEdges+MaxShortcuts)
+	for _, id := range s.Kept() {
+		claim, _ := s.graph.List(idOf(0)).Find(id.Short())
+		require.True(t, claim.Shortcut)
+		require.True(t, s.IsShortcut(id))
+	}
+}
+
+func TestANodeTriesNoShortcutsWithoutNeedOrRoom(t *testing.T) {
+	for name, c := range map[string]struct {
+		toRemotes time.Duration
+		change    func(*scene)
+	}{
+		"one site":        {0, func(*scene) {}},
+		"no room":         {200 * ms, func(s *scene) { s.in.Room = 0 }},
+		"waits for a CPU": {200 * ms, func(s *scene) { s.in.Lagging = true }},
+		"the others have no room": {200 * ms, func(s *scene) {
+			for remote := firstRemote; remote < members; remote++ {
+				s.graph.Set(idOf(remote), graph.List{Peers: s.graph.List(idOf(remote)).Peers})
+			}
+		}},
+	} {
+		s := newScene(c.toRemotes)
+		c.change(s)
+		s.run(time.Hour)
+		require.Empty(t, s.dialled, name)
+	}
+}
+
+func TestMembersThatDoNotAnswerAreTriedRarely(t *testing.T) {
+	s := newScene(200 * ms)
+	require.Equal(t, 1, s.run(time.Hour+time.Minute))
+	require.Len(t, s.dialled, trialBurst+int(time.Hour/trialEvery))
+	require.Empty(t, s.Kept())
+}
+
+func TestAFloodOfIdentitiesDisplacesNoTrustedPeerAndCausesFewPublications(t *testing.T) {
+	s := newScene(0)
+	publications := s.run(time.Minute)
+	for stranger := members; stranger < members+100; stranger++ {
+		s.connect(stranger, ms)
+		s.in.Peers[len(s.in.Peers)-1].Trusted = false
+		s.claim(stranger, 0, 0)
+		publications += s.run(time.Second)
+	}
+	require.Len(t, s.graph.List(idOf(0)).Peers, graph.MaxPeers)
+	require.Less(t, publications, 10)
+	for peer := 1; peer < firstRemote; peer++ {
+		_, listed := s.published(peer)
+		require.True(t, listed)
+	}
+}

@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+func withMaxPeers(t *testing.T, limit int) nodeOption {
+	return func(s *nodeSetup) {
+		manager, err := connmgr.NewConnManager(limit/2, limit)
+		require.NoError(t, err)
+		s.host = append(s.host, libp2p.ConnectionManager(manager))
+	}
+}
+
+func (n *node) roundTrips(t *testing.T, of *node) (value []byte) {
+	n.inLoop(t, func(l *loop) { value = l.view.Described(of.self, holder.KeyRoundTrips) })
+	return value
+}
+
+func TestTheEndsOfAChainAddAShortcutIfBothHaveRoom(t *testing.T) {
+	for name, last := range map[string]struct {
+		maxPeers           int
+		ownsHost, shortcut bool
+	}{
+		"default":               {64, true, true},
+		"limit of a quiet node": {reservedPeers, true, false},
+		"application's host":    {64, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				c.latency = 30 * time.Millisecond
+				a, middle := c.start(dialable(), withMaxPeers(t, 64)), c.start(dialable())
+				b := c.start(dialable(), withMaxPeers(t, last.maxPeers), withConfig(func(cfg *Config) { cfg.OwnsHost = last.ownsHost }))
+				c.line(a, middle, b)
+				time.Sleep(30 * time.Second)
+				require.Equal(t, last.shortcut, a.isConnected(b.host.ID()))
+				require.Equal(t, last.shortcut, a.host.ConnManager().IsProtected(b.host.ID(), a.shortcutTag()))
+				require.Equal(t, last.shortcut, b.host.ConnManager().IsProtected(a.host.ID(), b.shortcutTag()))
+
+				a.set(t, "color", "teal")
+				time.Sleep(c.latency * 3 / 2)
+				require.Equal(t, last.shortcut, b.get(t, "color") == "teal")
+			})
+		})
+	}
+}
+
+func TestTheRoundTripsOfAnEarlierProcessDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, st := newCluster(t), openStore(t, t.TempDir())
+		a, middle, b := c.start(), c.start(), c.start(withStore(st))
+		c.line(a, middle, b)
+		inGraph := func() (listed bool) {
+			a.inLoop(t, func(l *loop) { listed = len(l.view.Graph.List(b.self).Peers) > 0 })
+			return listed
+		}
+		within(t, time.Minute, "the last node has published its round trips", inGraph)
+		old := a.roundTrips(t, b)
+
+		b.kill()
+		b = c.start(withKey(b.key), withStore(st), withConfig(func(cfg *Config) { cfg.PullOnly = true }))
+		c.connect(b, middle)
+		within(t, time.Minute, "all agree", func() bool { return c.equal(a, middle, b) })
+		require.Equal(t, old, a.roundTrips(t, b))
+		require.False(t, inGraph())
+	})
+}
+
+func TestAReaderLearnsNoRoundTrips(t *testing.T) {
+	onFeed(t, 2, func(t *testing.T, f *feedNet) {
+		m := f.members[0]
+		reader := f.reader(m)
+		within(t, time.Minute, "the authority has published its round trips", func() bool { return m.roundTrips(t, f.authority) != nil })
+		time.Sleep(10 * time.Second)
+		require.Nil(t, reader.roundTrips(t, f.authority))
+
+		hello := wire.SyncFrame{Hello: &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: "main"}}}}
+		wants := wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: f.authority.self}}}}
+		answer := tryStream(reader.bare, m, m.feedProtocol(), hello, wants)
+		require.Contains(t, answer, "access/publish/main")
+		require.NotContains(t, answer, holder.KeyRoundTrips)
+	})
+}
