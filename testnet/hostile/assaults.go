@@ -12,6 +12,7 @@ var assaults = []assault{
 	{name: "pushes", does: "pushes one key over and over, with gaps and forgeries", prepare: pushes, lasting: true},
 	{name: "trees", does: "announces what does not exist, grafts all, forwards nothing and acknowledges late", prepare: trees, lasting: true},
 	{name: "children", does: "does the same with many identities", prepare: trees, kept: crowd},
+	{name: "distances", does: "invents short round trips, changes them all the time, and forwards nothing", prepare: distances, lasting: true},
 	{name: "owners", does: "publishes endless self-made owners", prepare: published(16, 10)},
 	{name: "bulky", does: "publishes endless self-made owners, each as large as a rumor may be", prepare: published(1, 64_000)},
 	{name: "synced", does: "teaches endless small self-made owners over sync", prepare: synced(32, 1, 100)},

@@ -1,17 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/p2pnode/p2pnode/discovery"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -20,7 +25,7 @@ import (
 // pushing returns a turn that sends the frame of next. The enemy first becomes a holder of main. It passes the frames
 // that it is sent to heard, and forwards nothing.
 func (e *enemy) pushing(heard func(*wire.PushFrame), next func() *wire.PushFrame) turn {
-	id := protocol.ID(discovery.Rendezvous(e.network) + "/push/3.0.0")
+	id := protocol.ID(discovery.Rendezvous(e.network) + "/push/4.0.0")
 	e.host.SetStreamHandler(id, func(s network.Stream) {
 		defer s.Reset()
 		t := newTalk(s)
@@ -43,11 +48,15 @@ func (e *enemy) pushing(heard func(*wire.PushFrame), next func() *wire.PushFrame
 			}
 		}
 		f := next()
-		f.Topic = "main"
+		f.Topic = cmp.Or(f.Topic, "main")
 		e.sent(len(f.Messages) + len(f.Haves) + len(f.Grafts))
 		_ = out.SetDeadline(time.Now().Add(patience))
 		return out.out.WriteMsg(wire.MarshalPushFrame(f))
 	}
+}
+
+func pushed(m *pubsubpb.Message) *wire.PushMessage {
+	return &wire.PushMessage{Seqno: [8]byte(m.Seqno), Signature: [64]byte(m.Signature), Data: m.Data}
 }
 
 // pushes sends more messages of one owner than are taken, which also makes the topic busy. It leaves gaps between them,
@@ -61,10 +70,7 @@ func pushes(e *enemy) turn {
 			if rand.IntN(forgeEvery) == 0 {
 				m.Seqno[0]++
 			}
-			f.Messages = append(f.Messages, &wire.PushMessage{
-				Seqno: [8]byte(m.Seqno), Signature: [64]byte(m.Signature), Data: m.Data,
-				Via: wire.ShortID(rand.IntN(2)), // its own tree, or one that does not exist
-			})
+			f.Messages = append(f.Messages, pushed(m))
 		}
 		f.Messages = f.Messages[rand.IntN(2):]
 		return f
@@ -109,4 +115,41 @@ func trees(e *enemy) turn {
 		}
 		return f
 	})
+}
+
+// distances claims to have no distance to all nodes and to the other liars, which attracts paths. It lets its node measure the connection,
+// forwards nothing, and changes its list with every turn, so that all trees must be computed again.
+func distances(e *enemy) turn {
+	var ack atomic.Uint64
+	heard := func(f *wire.PushFrame) {
+		if f.Topic == wire.Members && f.Ask != 0 {
+			ack.Store(f.Ask)
+		}
+	}
+	return e.pushing(heard, func() *wire.PushFrame {
+		u := e.write(wire.Members, set("push/peers", e.inventRoundTrips()))
+		return &wire.PushFrame{Topic: wire.Members, Ack: ack.Swap(0), Messages: []*wire.PushMessage{pushed(e.message(wire.Members, u))}}
+	})
+}
+
+// inventRoundTrips returns a list of peers as in section 11 of the protocol. All are near, and the flags are random.
+func (e *enemy) inventRoundTrips() []byte {
+	const maxPeers, shortcut = 24, 2
+	e.siege.liars.Store(e.id.Short(), true)
+	var peers []wire.ShortID
+	for _, node := range e.siege.nodes {
+		owner, err := replica.OwnerOf(node.ID)
+		must(err)
+		peers = append(peers, owner.Short())
+	}
+	for liar := range e.siege.liars.Range {
+		peers = append(peers, liar.(wire.ShortID))
+	}
+	peers = peers[:min(len(peers), maxPeers)]
+	slices.Sort(peers)
+	list := append(binary8(uint64(e.self.Generation)), byte(rand.IntN(2)))
+	for _, peer := range slices.Compact(peers) {
+		list = append(binary.BigEndian.AppendUint64(list, uint64(peer)), 0, byte(shortcut*rand.IntN(2)))
+	}
+	return list
 }

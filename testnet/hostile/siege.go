@@ -39,6 +39,8 @@ type siege struct {
 	nodes   []peer.AddrInfo
 	rate    float64 // turns a second of one assault
 
+	liars sync.Map // the short IDs of the enemies that invent round trips, as keys
+
 	mu      sync.Mutex
 	tallies map[string]*tally
 }
