@@ -95,14 +95,35 @@ func (st *stage) repeated(v *wire.Verified) (n int) {
 		return 0
 	}
 	for ; n < len(u.Entries) && !behind(c, &u.Entries[n]); n++ {
-		i, found := slices.BinarySearchFunc(st.entries, &u.Entries[n], func(staged Entry, e *Entry) int {
-			return cmp.Or(cmp.Compare(staged.Version, e.Version), cmp.Compare(staged.Key, e.Key))
-		})
+		i, found := st.find(&u.Entries[n])
 		if !found || st.hashes[i] != v.Hashes()[n] || st.mixed && i == 0 { // a peer that starts over replaces the parts of others
 			return 0
 		}
 	}
 	return n
+}
+
+func (st *stage) find(e *Entry) (index int, found bool) {
+	return slices.BinarySearchFunc(st.entries, e, func(staged Entry, e *Entry) int {
+		return cmp.Or(cmp.Compare(staged.Version, e.Version), cmp.Compare(staged.Key, e.Key))
+	})
+}
+
+// before returns the part of st that precedes u, if st also has the first entry of u. Otherwise it returns nil.
+func (st *stage) before(u *Update) *stage {
+	if len(u.Entries) == 0 || !goesOn(st.cursor(), u.Previous, &u.Digest) {
+		return nil
+	}
+	i, found := st.find(&u.Entries[0])
+	if !found || i == 0 {
+		return nil
+	}
+	prefix := *st
+	prefix.entries, prefix.hashes = st.entries[:i], st.hashes[:i]
+	for _, e := range st.entries[i:] {
+		prefix.bytes -= e.Size() + stageEntry
+	}
+	return &prefix
 }
 
 // extends reports whether st contains all of other and more.
@@ -162,7 +183,17 @@ func (s *stages) of(v *wire.Verified, from ID) (st *stage, repeated int) {
 	if n := own.repeated(v); n > 0 {
 		return own, n
 	}
-	return s.best(u.Digest.Owner, from, func(st *stage) bool { return st.continues(u) }), 0
+	st = s.best(u.Digest.Owner, from, func(st *stage) bool { return st.continues(u) })
+	if _, apart := s.apart[u.Digest.Owner]; apart {
+		return st, 0
+	}
+	// The peer may have resumed after another's stage, which has grown since. A shorter stage would then leave a hole.
+	for _, key := range s.keys(u.Digest.Owner) {
+		if prefix := s.open[key].before(u); key.from != from && prefix != nil && (st == nil || prefix.extends(st)) {
+			st = prefix
+		}
+	}
+	return st, 0
 }
 
 // add takes in one part. With the last one the stage holds the whole update, and is not open any more. A part that continues

@@ -92,6 +92,30 @@ func TestACutUpdateGoesOnAtEveryPartFromWhoeverHasIt(t *testing.T) {
 	}
 }
 
+// Carol's own parts end before the place where she resumes, and Bob's have passed it when her answer arrives.
+func TestAPeerResumesAfterTheStageOfAnotherThatGrowsMeanwhile(t *testing.T) {
+	const partSize = 2000
+	a := newAuthor(1)
+	for i := range 40 {
+		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 500)))
+	}
+	r := receiverOf(a)
+	receive := func(from ID, parts int) {
+		_, err := r.session(t, a.state, from, parts, partSize)
+		require.NoError(t, err)
+	}
+	receive(carol, 1)
+	receive(bob, 2)
+	answer := a.state.Updates(r.want(carol), partSize)
+	receive(bob, 2)
+	for _, u := range answer {
+		v := overWire(t, u)
+		_, err := r.Apply(&v, carol, testStart)
+		require.NoError(t, err)
+	}
+	a.requireExact(t, r.State)
+}
+
 // A sync and a pull with the same peer may resume one update at the same time, and split it differently.
 func TestConcurrentSessionsWithOnePeerCompleteAnUpdate(t *testing.T) {
 	a := newAuthor(1)
