@@ -1,14 +1,17 @@
 package replica
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -77,17 +80,28 @@ func TestTheRoundTripsOfAnEarlierProcessDoNotCount(t *testing.T) {
 }
 
 func TestAReaderLearnsNoRoundTrips(t *testing.T) {
-	onFeed(t, 2, func(t *testing.T, f *feedNet) {
-		m := f.members[0]
-		reader := f.reader(m)
-		within(t, time.Minute, "the authority has published its round trips", func() bool { return m.roundTrips(t, f.authority) != nil })
-		time.Sleep(10 * time.Second)
-		require.Nil(t, reader.roundTrips(t, f.authority))
+	for name, options := range map[string][]nodeOption{"own host": nil, "guest": {asGuest()}} {
+		t.Run(name, func(t *testing.T) { onFeed(t, 2, askForRoundTrips, options...) })
+	}
+}
 
-		hello := wire.SyncFrame{Hello: &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: "main"}}}}
-		wants := wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: f.authority.self}}}}
-		answer := tryStream(reader.bare, m, m.feedProtocol(), hello, wants)
-		require.Contains(t, answer, "access/publish/main")
-		require.NotContains(t, answer, holder.KeyRoundTrips)
-	})
+func askForRoundTrips(t *testing.T, f *feedNet) {
+	m := f.members[0]
+	reader, overheard := f.reader(m), f.eavesdrop(m, pubsub.GossipSubID_v11, 0)
+	within(t, time.Minute, "the authority has published its round trips", func() bool { return m.roundTrips(t, f.authority) != nil })
+	time.Sleep(5 * time.Second)
+	pushed := f.authority.count(CountPublish, "pushed")
+	f.authority.force(wire.Members, gossipstate.Mutation{Key: holder.KeyRoundTrips, Value: m.roundTrips(t, f.authority)})
+	time.Sleep(time.Second)
+	require.Greater(t, f.authority.count(CountPublish, "pushed"), pushed)
+	f.authority.set(t, "last", "public")
+	within(t, time.Minute, "the subscriber hears main", func() bool { return strings.Contains(overheard.String(), "public") })
+	require.NotContains(t, overheard.String(), holder.KeyRoundTrips)
+	require.Nil(t, reader.roundTrips(t, f.authority))
+
+	hello := wire.SyncFrame{Hello: &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: "main"}}}}
+	wants := wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: f.authority.self}}}}
+	answer := tryStream(reader.bare, m, m.feedProtocol(), hello, wants)
+	require.Contains(t, answer, "access/publish/main")
+	require.NotContains(t, answer, holder.KeyRoundTrips)
 }

@@ -18,9 +18,9 @@ type route struct {
 	grafts  map[*link]time.Time // the links that have requested the messages, and until when they get them
 	sequence
 
-	place  graph.Place
-	inTree bool // place is valid; otherwise the messages are flooded
-	placed snapshot
+	place   graph.Place
+	inTree  bool     // place is valid; otherwise the messages are flooded
+	placeOf revision // of the view that gave it
 
 	unrouted []*kept // see Tree.unrouted
 	offer    *offer  // likewise; may be nil
@@ -32,30 +32,16 @@ type offer struct {
 	from  wire.ID
 }
 
-// snapshot records from which state of the graph a result was computed.
-type snapshot struct {
-	graph, membership uint64
-	at                time.Time
-}
+// revision identifies the state from which a view was computed.
+type revision struct{ graph, membership uint64 }
 
-// refresh reports whether the result of s must be computed again, and if so updates s.
-func (t *Tree) refresh(s *snapshot, now time.Time) bool {
-	current := snapshot{t.node.Graph.Version(), t.node.Membership(), now}
-	if s.graph == current.graph && s.membership == current.membership {
-		return false
-	}
-	if now.Sub(s.at) < time.Duration(t.node.Graph.Len())*outdatedPerMember {
-		return false
-	}
-	*s = current
-	t.searched += t.node.Graph.Len()
-	return true
-}
-
-// View returns the part of the graph that this node reaches through the topic's live holders.
+// View returns the part of the graph that this node reaches through the topic's live holders. In a large network it lags behind.
 func (t *Tree) View(now time.Time) graph.View {
-	if t.refresh(&t.viewed, now) {
-		t.view = t.node.Graph.View(t.node.Self, t.node.Holds)
+	g := t.node.Graph
+	current := revision{g.Version(), t.node.Membership()}
+	if current != t.viewOf && now.Sub(t.viewAt) >= time.Duration(g.Len())*outdatedPerMember {
+		t.view, t.viewOf, t.viewAt = g.View(t.node.Self, t.node.Holds), current, now
+		t.searched += g.Len()
 	}
 	return t.view
 }
@@ -117,8 +103,10 @@ func (t *Tree) routeChanges(now time.Time) {
 
 func (t *Tree) routeOwner(r *route, now time.Time) {
 	view := t.View(now)
-	if t.refresh(&r.placed, now) || (!r.inTree && t.viewed.at.Equal(now)) {
+	if r.placeOf != t.viewOf {
 		members := r.place.Members
+		r.placeOf = t.viewOf
+		t.searched += t.node.Graph.Len()
 		if r.place, r.inTree = view.Place(r.owner); r.place.Members < members {
 			clear(r.grafts) // the parent that they have replaced has probably left the graph
 		}

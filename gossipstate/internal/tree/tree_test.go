@@ -66,13 +66,13 @@ func TestGraftsGoAroundFrozenMembersAndEndAfterTheyThaw(t *testing.T) {
 	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = true
 	}
-	for range 6 {
+	for range 8 {
 		n.write(0, 50*time.Millisecond)
 	}
-	require.Zero(t, n.behind(0, 2), "after 300 ms")
+	require.Zero(t, n.behind(0, 4), "after four rounds of announcements and the wait for a graft")
 	n.settle()
 	n.write(0, 30*time.Millisecond)
-	require.Zero(t, n.behind(0, 31), "the grafted links deliver without a repair")
+	require.Zero(t, n.behind(0, 33), "the grafted links deliver without a repair")
 
 	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = false
@@ -141,6 +141,18 @@ func TestOnlyAParentThatDropsMessagesIsFailing(t *testing.T) {
 		}
 	}
 	require.Positive(t, accusers)
+}
+
+func TestATreeFollowsAChangeThatCameJustAfterTheViewWasComputed(t *testing.T) {
+	n := newOverlay(100)
+	m, suspect := n.members[0], n.members[0].peers[0]
+	m.View(n.now)
+	m.node.Holds = func(id wire.ID) bool { return id != suspect }
+	m.node.Membership = func() uint64 { return 2 }
+	n.write(0, time.Second)
+	require.Equal(t, 100, m.routes[m.id.Short()].place.Members)
+	n.write(0, 0)
+	require.Equal(t, 99, m.routes[m.id.Short()].place.Members)
 }
 
 func TestOneCallOfFramesComputesFewTreesOfALargeNetwork(t *testing.T) {
