@@ -3,7 +3,6 @@ package testnet
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -21,18 +20,6 @@ const healthy = 30 * time.Second
 
 // victim is another node in each round; the first one, through which all joined, is none.
 func victim(round int) string { return fmt.Sprintf("n%d", 2+round%(aliveNodes-1)) }
-
-// report reports the median and the largest of all observers' times of all rounds.
-func report(b *testing.B, what string, all []time.Duration) {
-	b.Helper()
-	require.NotEmpty(b, all, what)
-	slices.Sort(all)
-	ms := func(d time.Duration) float64 { return float64(d.Milliseconds()) }
-	unit := "ms-" + strings.ReplaceAll(what, " ", "-")
-	b.ReportMetric(ms(all[len(all)/2]), unit+"-median")
-	b.ReportMetric(ms(all[len(all)-1]), unit+"-max")
-	b.ReportMetric(0, "ns/op")
-}
 
 // BenchmarkCrash is the time from kill -9 of a process on loopback until each of the others sees it dead.
 func BenchmarkCrash(b *testing.B) {

@@ -194,3 +194,15 @@ func readProc(b testing.TB, pid int, file string) string {
 	require.NoError(b, err)
 	return string(text)
 }
+
+// report reports the median and the largest of all observers' times of all rounds.
+func report(b *testing.B, what string, all []time.Duration) {
+	b.Helper()
+	require.NotEmpty(b, all, what)
+	slices.Sort(all)
+	ms := func(d time.Duration) float64 { return float64(d.Milliseconds()) }
+	unit := "ms-" + strings.ReplaceAll(what, " ", "-")
+	b.ReportMetric(ms(all[len(all)/2]), unit+"-median")
+	b.ReportMetric(ms(all[len(all)-1]), unit+"-max")
+	b.ReportMetric(0, "ns/op")
+}
