@@ -129,7 +129,7 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 		h.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
 		h.count(countDropped, "gap")
-		newer = h.requestPull(tt, owner, a.From, now.Add(policy.GapDelay(u))) && h.pulls.Gap(tt.Key(owner), u.Digest)
+		newer = h.requestPull(tt, owner, h.sourceOf(u, a), now.Add(policy.GapDelay(u))) && h.pulls.Gap(tt.Key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.beat != nil && h.poll.received(owner) {
 			h.Transitions(h.Live.Told(a.From, owner, *a.beat, now.Add(-a.Age), now))

@@ -179,7 +179,8 @@ type PullAttempt struct {
 }
 
 // Due returns the attempts to start now, oldest pull first. The first attempt goes to the peer that announced the missing version,
-// and later ones go to random peers that hold the topic.
+// and later ones go to random peers that hold the topic. If the owner is a peer, every second one goes to it, since all others may still
+// be fetching a large write.
 func (ps *Pulls) Due(v View) []PullAttempt {
 	var attempts []PullAttempt
 	for _, p := range ps.queue {
@@ -190,7 +191,7 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 			continue
 		}
 		from := p.from
-		if p.isRecovery() {
+		if ownersTurn := p.tries%2 == 0 && p.tries > 0; p.isRecovery() || (ownersTurn && v.Peers.Get(p.key.Owner) != nil) {
 			from = p.key.Owner
 		} else if p.tries > 0 || v.Peers.Get(from) == nil {
 			holds := func(peer *Peer) bool { return v.Lacks == nil || !v.Lacks(Key{p.key.Topic, peer.Owner}) }
