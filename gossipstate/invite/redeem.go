@@ -57,9 +57,28 @@ func (t Token) Redeem(ctx context.Context, h host.Host, waiting func(cause error
 		if waiting != nil && ctx.Err() == nil {
 			waiting(cause)
 		}
-		wait.Sleep(ctx, delay/2+rand.N(delay))
+		t.backOff(ctx, h, delay/2+rand.N(delay))
 	}
 	return errors.Join(cause, ctx.Err())
+}
+
+// backOff waits for the given time, or until another component connects h to a member of the token. That member would refuse h unless
+// the invite follows at once.
+func (t Token) backOff(ctx context.Context, h host.Host, delay time.Duration) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watcher := &network.NotifyBundle{ConnectedF: func(_ network.Network, c network.Conn) {
+		if t.names(c.RemotePeer()) {
+			cancel()
+		}
+	}}
+	h.Network().Notify(watcher)
+	defer h.Network().StopNotify(watcher)
+	wait.Sleep(ctx, delay)
+}
+
+func (t Token) names(id peer.ID) bool {
+	return slices.ContainsFunc(t.Peers, func(p peer.AddrInfo) bool { return p.ID == id })
 }
 
 func final(err error) bool {
@@ -97,9 +116,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 		})
 	}
 	// A peer that discovery has found can forward the request too. It may be anybody, so its answer is ignored.
-	unlisted := slices.DeleteFunc(h.Network().Peers(), func(id peer.ID) bool {
-		return slices.ContainsFunc(t.Peers, func(p peer.AddrInfo) bool { return p.ID == id })
-	})
+	unlisted := slices.DeleteFunc(h.Network().Peers(), t.names)
 	for _, id := range unlisted[:min(len(unlisted), maxUnlisted)] {
 		wg.Go(func() { _, _ = t.ask(ctx, h, peer.AddrInfo{ID: id}, r) })
 	}
