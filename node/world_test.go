@@ -24,6 +24,7 @@ var (
 	worldProfile = flag.String("world-profile", ProfileLocal, "profile of the nodes")
 	worldJitter  = flag.Duration("world-jitter", 0, "mean queueing delay of a packet")
 	worldMbits   = flag.Int("world-mbits", 100, "speed of each machine's link")
+	worldSettle  = flag.Duration("world-settle", 90*time.Second, "time between the start of the last machine and the measurements")
 	worldSeed    = flag.Uint64("world-seed", 1, "chooses the routes and the writes")
 )
 
@@ -87,8 +88,8 @@ func TestWorldwideSpreading(t *testing.T) {
 }
 
 func (w *worldNetwork) measure(loads []string) {
-	const settling, idle = 90 * time.Second, 15 * time.Second
-	time.Sleep(settling)
+	idle := *worldSettle / 6
+	time.Sleep(*worldSettle)
 	forming := w.takeBytes() / w.options.nodes
 	time.Sleep(idle)
 	idleRate := float64(w.takeBytes()) / idle.Seconds() / float64(w.options.nodes)

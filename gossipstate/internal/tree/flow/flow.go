@@ -13,7 +13,8 @@ import (
 const (
 	// AskEvery is how many frames share one acknowledgement while the link does not rest (guess).
 	AskEvery = 16
-	// askAfter is the time after which a link of a busy topic asks, however few frames it has sent.
+	// askAfter is the time after which a link of a busy topic asks with half as many. Every link is in some owner's tree, so at a
+	// low rate an acknowledgement each second would add half to the frames (measured).
 	askAfter = AskTimeout / 2
 	// askBytes is the size of updates from which every frame asks for one (guess).
 	askBytes = 2 << 10
@@ -198,5 +199,5 @@ func (m *Meter) WantsAck(l *Link, f Frame, now time.Time) bool {
 	case max(l.latest, l.Queueing) > m.tolerated(now):
 		return true
 	}
-	return f.Busy && now.Sub(l.probedAt) >= askAfter
+	return f.Busy && l.unasked >= AskEvery/2 && now.Sub(l.probedAt) >= askAfter
 }

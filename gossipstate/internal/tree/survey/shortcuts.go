@@ -45,8 +45,7 @@ func newShortcuts() shortcuts {
 
 // IsShortcut reports whether the connection to peer exists because of its round trip, by the choice of either end.
 func (s *Survey) IsShortcut(peer wire.ID) bool {
-	claim, _ := s.claimOf(peer)
-	return claim.Shortcut || s.kept[peer] || s.rejected[peer]
+	return s.isShortcutOf(peer) || s.kept[peer] || s.rejected[peer]
 }
 
 // Kept returns the peers whose connections are protected, sorted.
@@ -117,12 +116,14 @@ func (r *round) startTrials() {
 	}
 	count := min(int(r.trialBudget.TokensAt(r.Now)), r.Room)
 	switch {
-	case count <= 0, len(r.trials) > 0, len(r.chosen) == MaxShortcuts, r.Lagging:
+	case count <= 0, len(r.trials) > 0, len(r.chosen) == MaxShortcuts, r.Lag > 0:
 		return
 	case r.Now.Sub(r.inGraphSince) < trialsAfter, r.Now.Before(r.nextSearch):
 		return
 	}
-	r.nextSearch = r.Now.Add(trialsAfter)
+	if r.nextSearch = r.Now.Add(trialsAfter); !r.hasFarPeers() {
+		return
+	}
 	members := slices.DeleteFunc(r.node.View(r.Now).ShortcutCandidates(), func(id wire.ID) bool { return r.peers[id] != nil })
 	r.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	r.plan.Dial = members[:min(count, len(members))]
@@ -136,8 +137,7 @@ func (r *round) startTrials() {
 func (r *round) protect() {
 	kept := map[wire.ID]bool{}
 	for _, p := range r.Peers {
-		claim, _ := r.claimOf(p.ID)
-		if claim.Shortcut && p.Trusted && len(kept) < 2*MaxShortcuts && (r.kept[p.ID] || r.Room > 0) {
+		if r.isShortcutOf(p.ID) && p.Trusted && len(kept) < 2*MaxShortcuts && (r.kept[p.ID] || r.Room > 0) {
 			kept[p.ID] = true
 		}
 	}

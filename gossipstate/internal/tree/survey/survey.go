@@ -75,8 +75,8 @@ type Input struct {
 	Peers []Peer
 	// Room is how many connections the node can add. It is negative if the node has too many.
 	Room int
-	// Lagging means that the node waits for a CPU, which would look like distance.
-	Lagging bool
+	// Lag is how long the node waits for a CPU, which would look like distance.
+	Lag time.Duration
 }
 
 // Plan is what the caller of Step must do, in this order.
@@ -213,6 +213,12 @@ func (s *Survey) claimOf(member wire.ID) (graph.Peer, bool) {
 	return s.node.Graph.List(member).Find(s.node.Self.Short())
 }
 
+// isShortcutOf reports whether a member has chosen this node as a shortcut.
+func (s *Survey) isShortcutOf(member wire.ID) bool {
+	claim, _ := s.claimOf(member)
+	return claim.Shortcut
+}
+
 // reasonOfLostEdges returns brokenEdge if the graph has an edge to a live member that is no longer connected.
 func (r *round) reasonOfLostEdges() reason {
 	for member := range r.node.Graph.Adjacent(r.node.Self) {
@@ -245,7 +251,9 @@ func (r *round) reasonOf(p Peer) reason {
 		return brokenEdge
 	case claim.Avoid != old.Avoid:
 		return improvement
-	case differMuch(claim.RoundTrip, old.RoundTrip) && r.Now.Sub(r.publishedAt) >= correctionGap:
+	case r.Lag > 0, r.Now.Sub(r.publishedAt) < correctionGap:
+		return none
+	case differMuch(claim.RoundTrip, old.RoundTrip):
 		return improvement
 	}
 	return none
@@ -273,7 +281,25 @@ func (r *round) isWanted(p Peer) bool {
 	if _, reached := r.node.View(r.Now).RoundTrip(p.ID); !reached || r.node.LacksEdges(p.ID) {
 		return true
 	}
+	if !chosen && !r.isShortcutOf(p.ID) && !r.hasFarPeers() {
+		return false
+	}
 	return !claim.Avoid && r.saves(p.ID, claim.RoundTrip)
+}
+
+// hasFarPeers reports whether a quarter of the listed peers are outside this node's site, by the latest measurements. Otherwise a long
+// path probably consists of round trips that were measured under load.
+func (r *round) hasFarPeers() bool {
+	far := 0
+	for _, p := range r.Peers {
+		if _, listed := r.published.Find(p.ID.Short()); !listed {
+			continue
+		}
+		if claim, _ := r.claim(p); claim.RoundTrip >= minSaving {
+			far++
+		}
+	}
+	return 4*far >= len(r.published.Peers)
 }
 
 // saves reports whether a connection with the given round trip is much shorter than the path to its peer.
@@ -285,6 +311,7 @@ func (r *round) saves(peer wire.ID, roundTrip time.Duration) bool {
 // claim returns what this node would publish about p, or false if p is not measured yet.
 func (r *round) claim(p Peer) (graph.Peer, bool) {
 	roundTrip, measured := r.node.Distance(p.ID, r.Now)
+	roundTrip -= 2 * r.Lag // on a shared machine, both ends wait
 	_, chosen := r.chosen[p.ID]
 	avoid := p.Limited || r.Now.Before(r.peers[p.ID].avoidUntil)
 	return graph.Peer{ID: p.ID.Short(), RoundTrip: graph.Round(roundTrip), Avoid: avoid, Shortcut: chosen}, measured

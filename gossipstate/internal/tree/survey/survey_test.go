@@ -24,7 +24,8 @@ func idOf(member int) (id wire.ID) {
 	return id
 }
 
-// scene is a node with EnoughEdges near peers, through the first of which it reaches 20 more members.
+// scene is a node with EnoughEdges peers, through the first of which it reaches 20 more members. The last peer is as far away as those,
+// and the others are near.
 type scene struct {
 	*Survey
 	in         Input
@@ -50,6 +51,7 @@ func newScene(toRemotes time.Duration) *scene {
 		s.connect(peer, ms)
 		s.claim(peer, 0, 0)
 	}
+	s.roundTrips[idOf(firstRemote-1)] = toRemotes
 	for remote := firstRemote; remote < members; remote++ {
 		s.claim(1, remote, toRemotes)
 		s.claim(remote, 1, toRemotes)
@@ -169,9 +171,10 @@ func TestANodeTriesNoShortcutsWithoutNeedOrRoom(t *testing.T) {
 		toRemotes time.Duration
 		change    func(*scene)
 	}{
-		"one site":        {0, func(*scene) {}},
-		"no room":         {200 * ms, func(s *scene) { s.in.Room = 0 }},
-		"waits for a CPU": {200 * ms, func(s *scene) { s.in.Lagging = true }},
+		"one site":               {0, func(*scene) {}},
+		"no room":                {200 * ms, func(s *scene) { s.in.Room = 0 }},
+		"waits for a CPU":        {200 * ms, func(s *scene) { s.in.Lag = 10 * ms }},
+		"its own peers are near": {200 * ms, func(s *scene) { s.roundTrips[idOf(firstRemote-1)] = ms }},
 		"the others have no room": {200 * ms, func(s *scene) {
 			for remote := firstRemote; remote < members; remote++ {
 				s.graph.Set(idOf(remote), graph.List{Peers: s.graph.List(idOf(remote)).Peers})
