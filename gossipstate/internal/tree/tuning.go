@@ -8,8 +8,8 @@ import "time"
 const (
 	// secondCopyBytes is the size up to which a message also comes from a second parent. A larger one would fill slow links (guess).
 	secondCopyBytes = 2 << 10
-	// outdatedPerMember is how long a tree is still used after the graph has changed, for each member. A search takes 0.2 µs for
-	// each member (measured), so that of one owner takes at most a 2,500th of a core.
+	// outdatedPerMember is the least time between two views of a changing graph, for each member. A search takes 0.5 µs for
+	// each member (measured), so the tree of one owner takes at most a thousandth of a core.
 	outdatedPerMember = 500 * time.Microsecond
 	// searchBudget is after how many searched members a call of Frames starts no further search.
 	searchBudget = 10_000

@@ -67,7 +67,7 @@ func (s *search) branch(v int32) int32 {
 	return v
 }
 
-// minHeap holds vertices by cost. container/heap would allocate for each, and triple the time of a search.
+// minHeap holds vertices by cost. container/heap would allocate for each.
 type minHeap []uint64
 
 func (h *minHeap) push(v int32, c cost) {

@@ -74,7 +74,7 @@ type Child struct {
 	Local bool
 }
 
-// Place returns this node's place in the tree of owner, or false if the view does not reach the owner. It takes about 2 ms with
+// Place returns this node's place in the tree of owner, or false if the view does not reach the owner. It takes about 6 ms with
 // 10,000 members (measured).
 func (w View) Place(owner wire.ID) (Place, bool) {
 	if _, reached := w.RoundTrip(owner); !reached {

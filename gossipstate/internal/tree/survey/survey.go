@@ -22,7 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// These values were tuned in the simulated worldwide network, with 30 to 256 nodes. Those of shortcuts.go were too.
+// These values and those of shortcuts.go are guesses, checked in the simulated worldwide network and with 48 processes on one machine.
 const (
 	// EnoughEdges is how many edges a member should have on each topic, so that it has two good parents for most owners.
 	EnoughEdges = 4
