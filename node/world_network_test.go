@@ -130,36 +130,43 @@ func withoutAutoNAT(c *libp2p.Config) error {
 	return nil
 }
 
+// startNodes does not wait for one node to be ready before it starts the next, which would take minutes in a large network.
 func (w *worldNetwork) startNodes() {
-	var first []string
-	for machine := range w.options.nodes {
-		cfg := DefaultConfig(w.options.profile)
-		cfg.Node.Name, cfg.API.Listen = fmt.Sprint("n", machine), "off"
-		cfg.Network.MDNS, cfg.Network.UPnP = false, false // they would use the real network
-		cfg.Network.Listen, cfg.Network.Bootstrap = []string{quicAt(w.ip(machine))}, first
-		cfg.Network.RelayService = machine == 0 && w.options.relayed > 0
-		if w.hasOnlyRelay(machine) {
-			cfg.Network.Relay = RelayOnly
-		} else if w.options.profile != ProfileLocal {
-			cfg.Network.Announce = cfg.Network.Listen
-		}
-		transport := libp2p.ChainOptions(w.net.Transport(w.options.bitsPerSecond), withoutAutoNAT)
-		n := startWith(w.t, cfg, Options{transport: &transport})
-		if machine == 0 {
-			first = []string{quicAt(w.ip(0)) + "/p2p/" + n.Info().ID.String()}
-		}
-		topic := n.topic(w.t)
-		go func() {
-			for event := range topic.Watch(w.t.Context(), "") {
-				w.arrived(event.New.Key, machine)
-			}
-		}()
-		w.publish = append(w.publish, func(key string, value []byte) error {
-			_, err := topic.Set(w.t.Context(), key, value, replica.WriteOptions{})
-			return err
-		})
+	w.publish = make([]func(key string, value []byte) error, w.options.nodes)
+	first := w.startNode(0, nil)
+	bootstrap := []string{quicAt(w.ip(0)) + "/p2p/" + first.Info().ID.String()}
+	var starting sync.WaitGroup
+	for machine := 1; machine < w.options.nodes; machine++ {
 		time.Sleep(startInterval)
+		starting.Go(func() { w.startNode(machine, bootstrap) })
 	}
+	starting.Wait()
+}
+
+func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
+	cfg := DefaultConfig(w.options.profile)
+	cfg.Node.Name, cfg.API.Listen = fmt.Sprint("n", machine), "off"
+	cfg.Network.MDNS, cfg.Network.UPnP = false, false // they would use the real network
+	cfg.Network.Listen, cfg.Network.Bootstrap = []string{quicAt(w.ip(machine))}, bootstrap
+	cfg.Network.RelayService = machine == 0 && w.options.relayed > 0
+	if w.hasOnlyRelay(machine) {
+		cfg.Network.Relay = RelayOnly
+	} else if w.options.profile != ProfileLocal {
+		cfg.Network.Announce = cfg.Network.Listen
+	}
+	transport := libp2p.ChainOptions(w.net.Transport(w.options.bitsPerSecond), withoutAutoNAT)
+	n := startWith(w.t, cfg, Options{transport: &transport})
+	topic := n.topic(w.t)
+	go func() {
+		for event := range topic.Watch(w.t.Context(), "") {
+			w.arrived(event.New.Key, machine)
+		}
+	}()
+	w.publish[machine] = func(key string, value []byte) error {
+		_, err := topic.Set(w.t.Context(), key, value, replica.WriteOptions{})
+		return err
+	}
+	return n
 }
 
 // startGossipsub starts plain gossipsub peers with flood publishing, which is their fastest setting. They get random neighbours, and
