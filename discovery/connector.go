@@ -23,7 +23,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
-	"github.com/p2pnode/p2pnode/internal/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
 // dialTimeout bounds one dial of a candidate, all its addresses: the transports give each 5 s, one after the other.

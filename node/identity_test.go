@@ -12,8 +12,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/internal/locate"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 

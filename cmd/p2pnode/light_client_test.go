@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/client"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 // No node runs, so the client's error names the address that it has selected.

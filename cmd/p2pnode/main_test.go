@@ -17,9 +17,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/testnet"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 func TestMain(m *testing.M) {

@@ -18,9 +18,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/chart"
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
-	"github.com/p2pnode/p2pnode/internal/errno"
 	"github.com/p2pnode/p2pnode/node"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 // consulListener is a server of a real node, with a client of its Consul listener.

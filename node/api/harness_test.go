@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(patient{m}) }

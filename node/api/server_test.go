@@ -17,11 +17,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 	"github.com/p2pnode/p2pnode/node/internal/locate"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 func TestConfigFaultsAreAllNamed(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
 // probeTimeout bounds the question whether a socket's owner still lives. A dead one refuses at once.

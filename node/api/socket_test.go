@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/sockettest"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
+	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
 func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
