@@ -551,7 +551,7 @@ func (x *SyncFrame) GetReview() *SyncReview {
 
 type SyncHello struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Salt          []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"` // 16 bytes; both sides' salts make the link key
+	Salt          []byte                 `protobuf:"bytes,1,opt,name=salt,proto3" json:"salt,omitempty"` // 16 bytes; both sides' salts make the pair key
 	Topics        []*SyncSummary         `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
 	Forgotten     *SyncForgotten         `protobuf:"bytes,3,opt,name=forgotten,proto3" json:"forgotten,omitempty"` // only in the response
 	Paced         bool                   `protobuf:"varint,4,opt,name=paced,proto3" json:"paced,omitempty"`        // if both hellos have it, acknowledgements and compressed updates follow
@@ -1453,6 +1453,115 @@ func (x *SyncDone) GetMore() bool {
 	return false
 }
 
+// PushFrame is one message on a push stream. A short ID is the first 8 bytes of an owner.
+type PushFrame struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Updates       []*Update              `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"` // none has "more"
+	Haves         []byte                 `protobuf:"bytes,3,opt,name=haves,proto3" json:"haves,omitempty"`     // a short ID and a varint version, repeated: what the sender has pushed to other peers
+	Grafts        []byte                 `protobuf:"bytes,4,opt,name=grafts,proto3" json:"grafts,omitempty"`   // likewise: owners to push to the sender, and the versions up to which it lacks no message
+	Prunes        []byte                 `protobuf:"bytes,5,opt,name=prunes,proto3" json:"prunes,omitempty"`   // short IDs; unused since version 4 of the stream
+	Ask           uint64                 `protobuf:"varint,6,opt,name=ask,proto3" json:"ask,omitempty"`        // if not 0, the receiver sends this number as "ack" on its own stream
+	Ack           uint64                 `protobuf:"varint,7,opt,name=ack,proto3" json:"ack,omitempty"`
+	Messages      [][]byte               `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"` // gossipsub messages: seqno (8 bytes) | signature (64 bytes) | an encoded Update
+	Vias          []byte                 `protobuf:"bytes,9,opt,name=vias,proto3" json:"vias,omitempty"`         // empty, or a short ID for each message; unused since version 4 of the stream
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushFrame) Reset() {
+	*x = PushFrame{}
+	mi := &file_gossipstate_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushFrame) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushFrame) ProtoMessage() {}
+
+func (x *PushFrame) ProtoReflect() protoreflect.Message {
+	mi := &file_gossipstate_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushFrame.ProtoReflect.Descriptor instead.
+func (*PushFrame) Descriptor() ([]byte, []int) {
+	return file_gossipstate_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PushFrame) GetTopic() []byte {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *PushFrame) GetUpdates() []*Update {
+	if x != nil {
+		return x.Updates
+	}
+	return nil
+}
+
+func (x *PushFrame) GetHaves() []byte {
+	if x != nil {
+		return x.Haves
+	}
+	return nil
+}
+
+func (x *PushFrame) GetGrafts() []byte {
+	if x != nil {
+		return x.Grafts
+	}
+	return nil
+}
+
+func (x *PushFrame) GetPrunes() []byte {
+	if x != nil {
+		return x.Prunes
+	}
+	return nil
+}
+
+func (x *PushFrame) GetAsk() uint64 {
+	if x != nil {
+		return x.Ask
+	}
+	return 0
+}
+
+func (x *PushFrame) GetAck() uint64 {
+	if x != nil {
+		return x.Ack
+	}
+	return 0
+}
+
+func (x *PushFrame) GetMessages() [][]byte {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *PushFrame) GetVias() []byte {
+	if x != nil {
+		return x.Vias
+	}
+	return nil
+}
+
 // BeatFrame is one message on a beat stream.
 type BeatFrame struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1469,7 +1578,7 @@ type BeatFrame struct {
 
 func (x *BeatFrame) Reset() {
 	*x = BeatFrame{}
-	mi := &file_gossipstate_proto_msgTypes[19]
+	mi := &file_gossipstate_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1590,7 @@ func (x *BeatFrame) String() string {
 func (*BeatFrame) ProtoMessage() {}
 
 func (x *BeatFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[19]
+	mi := &file_gossipstate_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1603,7 @@ func (x *BeatFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatFrame.ProtoReflect.Descriptor instead.
 func (*BeatFrame) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{19}
+	return file_gossipstate_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BeatFrame) GetHello() *BeatHello {
@@ -1558,7 +1667,7 @@ type BeatProbe struct {
 
 func (x *BeatProbe) Reset() {
 	*x = BeatProbe{}
-	mi := &file_gossipstate_proto_msgTypes[20]
+	mi := &file_gossipstate_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1679,7 @@ func (x *BeatProbe) String() string {
 func (*BeatProbe) ProtoMessage() {}
 
 func (x *BeatProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[20]
+	mi := &file_gossipstate_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1692,7 @@ func (x *BeatProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatProbe.ProtoReflect.Descriptor instead.
 func (*BeatProbe) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{20}
+	return file_gossipstate_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeatProbe) GetOwner() []byte {
@@ -1618,7 +1727,7 @@ type BeatAnswer struct {
 
 func (x *BeatAnswer) Reset() {
 	*x = BeatAnswer{}
-	mi := &file_gossipstate_proto_msgTypes[21]
+	mi := &file_gossipstate_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1739,7 @@ func (x *BeatAnswer) String() string {
 func (*BeatAnswer) ProtoMessage() {}
 
 func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[21]
+	mi := &file_gossipstate_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1752,7 @@ func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatAnswer.ProtoReflect.Descriptor instead.
 func (*BeatAnswer) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{21}
+	return file_gossipstate_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeatAnswer) GetOwner() []byte {
@@ -1670,7 +1779,7 @@ type BeatHello struct {
 
 func (x *BeatHello) Reset() {
 	*x = BeatHello{}
-	mi := &file_gossipstate_proto_msgTypes[22]
+	mi := &file_gossipstate_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1791,7 @@ func (x *BeatHello) String() string {
 func (*BeatHello) ProtoMessage() {}
 
 func (x *BeatHello) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[22]
+	mi := &file_gossipstate_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1804,7 @@ func (x *BeatHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatHello.ProtoReflect.Descriptor instead.
 func (*BeatHello) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{22}
+	return file_gossipstate_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BeatHello) GetSalt() []byte {
@@ -1723,7 +1832,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_gossipstate_proto_msgTypes[23]
+	mi := &file_gossipstate_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1844,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[23]
+	mi := &file_gossipstate_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1857,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{23}
+	return file_gossipstate_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Beat) GetAnchor() uint32 {
@@ -1898,7 +2007,17 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x03age\x18\x03 \x01(\x04R\x03age\x120\n" +
 	"\x04beat\x18\x04 \x01(\v2\x1c.p2pnode.gossipstate.v1.BeatR\x04beat\"$\n" +
 	"\bSyncDone\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04moreJ\x04\b\x01\x10\x02\"\xed\x02\n" +
+	"\x04more\x18\x02 \x01(\bR\x04moreJ\x04\b\x01\x10\x02\"\xf5\x01\n" +
+	"\tPushFrame\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\fR\x05topic\x128\n" +
+	"\aupdates\x18\x02 \x03(\v2\x1e.p2pnode.gossipstate.v1.UpdateR\aupdates\x12\x14\n" +
+	"\x05haves\x18\x03 \x01(\fR\x05haves\x12\x16\n" +
+	"\x06grafts\x18\x04 \x01(\fR\x06grafts\x12\x16\n" +
+	"\x06prunes\x18\x05 \x01(\fR\x06prunes\x12\x10\n" +
+	"\x03ask\x18\x06 \x01(\x04R\x03ask\x12\x10\n" +
+	"\x03ack\x18\a \x01(\x04R\x03ack\x12\x1a\n" +
+	"\bmessages\x18\b \x03(\fR\bmessages\x12\x12\n" +
+	"\x04vias\x18\t \x01(\fR\x04vias\"\xed\x02\n" +
 	"\tBeatFrame\x127\n" +
 	"\x05hello\x18\x01 \x01(\v2!.p2pnode.gossipstate.v1.BeatHelloR\x05hello\x12<\n" +
 	"\x06digest\x18\x02 \x01(\v2$.p2pnode.gossipstate.v1.SignedDigestR\x06digest\x122\n" +
@@ -1939,7 +2058,7 @@ func file_gossipstate_proto_rawDescGZIP() []byte {
 }
 
 var file_gossipstate_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_gossipstate_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_gossipstate_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_gossipstate_proto_goTypes = []any{
 	(Status)(0),           // 0: p2pnode.gossipstate.v1.Status
 	(*Digest)(nil),        // 1: p2pnode.gossipstate.v1.Digest
@@ -1961,11 +2080,12 @@ var file_gossipstate_proto_goTypes = []any{
 	(*SyncCursor)(nil),    // 17: p2pnode.gossipstate.v1.SyncCursor
 	(*SyncUpdate)(nil),    // 18: p2pnode.gossipstate.v1.SyncUpdate
 	(*SyncDone)(nil),      // 19: p2pnode.gossipstate.v1.SyncDone
-	(*BeatFrame)(nil),     // 20: p2pnode.gossipstate.v1.BeatFrame
-	(*BeatProbe)(nil),     // 21: p2pnode.gossipstate.v1.BeatProbe
-	(*BeatAnswer)(nil),    // 22: p2pnode.gossipstate.v1.BeatAnswer
-	(*BeatHello)(nil),     // 23: p2pnode.gossipstate.v1.BeatHello
-	(*Beat)(nil),          // 24: p2pnode.gossipstate.v1.Beat
+	(*PushFrame)(nil),     // 20: p2pnode.gossipstate.v1.PushFrame
+	(*BeatFrame)(nil),     // 21: p2pnode.gossipstate.v1.BeatFrame
+	(*BeatProbe)(nil),     // 22: p2pnode.gossipstate.v1.BeatProbe
+	(*BeatAnswer)(nil),    // 23: p2pnode.gossipstate.v1.BeatAnswer
+	(*BeatHello)(nil),     // 24: p2pnode.gossipstate.v1.BeatHello
+	(*Beat)(nil),          // 25: p2pnode.gossipstate.v1.Beat
 }
 var file_gossipstate_proto_depIdxs = []int32{
 	0,  // 0: p2pnode.gossipstate.v1.Digest.status:type_name -> p2pnode.gossipstate.v1.Status
@@ -1986,17 +2106,18 @@ var file_gossipstate_proto_depIdxs = []int32{
 	16, // 15: p2pnode.gossipstate.v1.SyncWants.wants:type_name -> p2pnode.gossipstate.v1.SyncWant
 	17, // 16: p2pnode.gossipstate.v1.SyncWant.staged:type_name -> p2pnode.gossipstate.v1.SyncCursor
 	4,  // 17: p2pnode.gossipstate.v1.SyncUpdate.update:type_name -> p2pnode.gossipstate.v1.Update
-	24, // 18: p2pnode.gossipstate.v1.SyncUpdate.beat:type_name -> p2pnode.gossipstate.v1.Beat
-	23, // 19: p2pnode.gossipstate.v1.BeatFrame.hello:type_name -> p2pnode.gossipstate.v1.BeatHello
-	2,  // 20: p2pnode.gossipstate.v1.BeatFrame.digest:type_name -> p2pnode.gossipstate.v1.SignedDigest
-	24, // 21: p2pnode.gossipstate.v1.BeatFrame.beats:type_name -> p2pnode.gossipstate.v1.Beat
-	21, // 22: p2pnode.gossipstate.v1.BeatFrame.probes:type_name -> p2pnode.gossipstate.v1.BeatProbe
-	22, // 23: p2pnode.gossipstate.v1.BeatFrame.answers:type_name -> p2pnode.gossipstate.v1.BeatAnswer
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	25, // 18: p2pnode.gossipstate.v1.SyncUpdate.beat:type_name -> p2pnode.gossipstate.v1.Beat
+	4,  // 19: p2pnode.gossipstate.v1.PushFrame.updates:type_name -> p2pnode.gossipstate.v1.Update
+	24, // 20: p2pnode.gossipstate.v1.BeatFrame.hello:type_name -> p2pnode.gossipstate.v1.BeatHello
+	2,  // 21: p2pnode.gossipstate.v1.BeatFrame.digest:type_name -> p2pnode.gossipstate.v1.SignedDigest
+	25, // 22: p2pnode.gossipstate.v1.BeatFrame.beats:type_name -> p2pnode.gossipstate.v1.Beat
+	22, // 23: p2pnode.gossipstate.v1.BeatFrame.probes:type_name -> p2pnode.gossipstate.v1.BeatProbe
+	23, // 24: p2pnode.gossipstate.v1.BeatFrame.answers:type_name -> p2pnode.gossipstate.v1.BeatAnswer
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_gossipstate_proto_init() }
@@ -2010,7 +2131,7 @@ func file_gossipstate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gossipstate_proto_rawDesc), len(file_gossipstate_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
