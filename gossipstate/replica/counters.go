@@ -29,7 +29,7 @@ const (
 	CountAccusation  = "accusation"   // local: lists published, refuting digests, failed writes; remote: malformed, early, ...
 	CountProbe       = "probe"        // probes: dials (reached, port_refused, ...); neighbours asked; refused: over_rate, ...
 	CountPublish     = "publish"      // rumors published: ok, pushed, failed
-	CountPush        = "push"         // push frames: sent, graft; messages: duplicate, handed_over; streams: failed, refused
+	CountPush        = "push"         // push frames: sent, survey, graft; messages: duplicate, handed_over; streams: failed, refused
 	CountPushBytes   = "push_bytes"   // bytes on push streams: in, out
 	CountLagged      = "lagged"       // events not delivered to slow watchers: state, members
 	CountTransition  = "transition"   // status changes, by new status: alive, suspect, dead, left, forgotten
