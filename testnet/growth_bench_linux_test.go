@@ -99,9 +99,19 @@ func (n growthNet) measureLaterCosts() {
 	n.measure("join", func() {
 		_, err := Add(n.within(growthTimeout), n.o)
 		require.NoError(n.b, err)
+		n.awaitStored()
 	})
 	_, _, err := Down(n.b.Context(), n.o)
 	require.NoError(n.b, err)
+}
+
+// awaitStored returns when all nodes have the history on disk. Nodes agree before that, because they store each other's
+// writes late. A node confirms a write only once it has stored the writer's whole state, so n1 and n2 each make one.
+func (n growthNet) awaitStored() {
+	n.agree(n.within(growthTimeout))
+	for _, name := range []string{"n1", "n2"} {
+		n.cli(name, "state", "set", "stored", name, "--wait", "all", "--timeout", growthTimeout.String())
+	}
 }
 
 // applyBatch gives growthBatch keys, beginning with the number first, a JSON value. null deletes them.
