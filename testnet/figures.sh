@@ -1,62 +1,65 @@
 #!/usr/bin/env bash
 # Measures the figures of docs/figures.md, in steps of at most 15 minutes. Run it on an otherwise idle Linux machine, as root, in a
 # clone with the whole history. It needs Go, iproute2 and nftables, and etcd and etcdctl for the step writes.
+# With WITH_RELEASE=1 it also measures the last release, which shows whether a change has made a figure worse.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-all=(detection loss overload curve conditions crowded lone rates feed idle writes links growth)
+all=(world detection loss overload curve conditions crowded lone rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
 release=2c1f8dee # 0.6, as in compare/build.go
-both=p2pnode,p2pnode-0.6
-three=$both,gossipsub
+ours=p2pnode${WITH_RELEASE:+,p2pnode-0.6}
 status=0
 
 # compare continues after a failed measurement, which its table reports.
 compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@") || status=1; }
 
-step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
+step_world() { go test ./node -run WorldwideSpreading -count 1 -timeout 15m -v -world lone,many,large,loss,silent || status=1; }
+step_detection() { compare -contenders "$ours,memberlist" -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
-step_curve() { compare -contenders "$three" -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
+step_curve() { compare -contenders "$ours,gossipsub" -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
 step_writes() { compare -measures put; }
 step_feed() { go test ./node -run '^$' -bench Feed -benchtime 200x -readers 1000 || status=1; }
-step_links() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
+step_bandwidth() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
 step_growth() { go test ./testnet -run '^$' -bench Growth -benchtime 1x -timeout 15m || status=1; }
 
 step_conditions() {
 	local flags
-	compare -contenders "$three" -nodes 16 -measures curve-15,curve-100,curve-150 -crowd -processes
+	compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-15,curve-100,curve-150 -crowd -processes
 	for flags in -quic '-link regions' '-link loss'; do
-		compare -contenders "$three" -nodes 16 -measures curve-100 -crowd "-processes $flags"
+		compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-100 -crowd "-processes $flags"
 	done
-	compare -contenders "$three" -nodes 16 -measures curve-15 -crowd '-processes -link relay'
+	compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-15 -crowd '-processes -link relay'
 }
 
 step_crowded() {
-	compare -contenders "$three" -measures curve-100 -crowd '-subscribers 100'
-	compare -contenders "$three" -measures curve-15 -nodes 128
+	compare -contenders "$ours,gossipsub" -measures curve-100 -crowd '-subscribers 100'
+	compare -contenders "$ours,gossipsub" -measures curve-15 -nodes 128
 }
 
 step_lone() {
 	local flags
 	for flags in '' -frozen '-link regions'; do
-		compare -contenders "$three" -measures spread-16 -nodes 32 -networks 3 -crowd "$flags"
+		compare -contenders "$ours,gossipsub" -measures spread-16 -nodes 32 -networks 3 -crowd "$flags"
 	done
 }
 
 step_rates() {
-	compare -contenders "$three" -measures throughput,sequential
-	compare -contenders "$both" -measures burst
-	compare -contenders "$both,serf" -measures form
+	compare -contenders "$ours,gossipsub" -measures throughput,sequential
+	compare -contenders "$ours" -measures burst
+	compare -contenders "$ours,serf" -measures form
 }
 
 step_idle() {
 	local flags=(-measures idle -nodes 32 -idle-settle 80s -idle 45s)
-	rm -rf "$programs/release" && mkdir "$programs/release"
-	git archive "$release" | tar -x -C "$programs/release"
-	go -C "$programs/release" build -o "$programs/p2pnode-0.6" ./cmd/p2pnode
-	# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.6" | sed 's/^p2pnode /p2pnode-0.6 /' &
+	if [ -n "${WITH_RELEASE-}" ]; then
+		rm -rf "$programs/release" && mkdir "$programs/release"
+		git archive "$release" | tar -x -C "$programs/release"
+		go -C "$programs/release" build -o "$programs/p2pnode-0.6" ./cmd/p2pnode
+		# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
+		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.6" | sed 's/^p2pnode /p2pnode-0.6 /' &
+	fi
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait
 }
