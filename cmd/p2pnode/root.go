@@ -28,7 +28,8 @@ Publish a topic of a private network, and subscribe with the printed link:
   p2pnode access publish prices
   p2pnode run --link LINK
 Search a range of nonces for a block header, on all nodes:
-  p2pnode --node n1 work submit --payload @header.hex --range 0:9000000 --wait`
+  p2pnode --node n1 work submit --payload @header.hex \
+    --range 2080000000:2090000000 --wait`
 
 // overview is what the program prints without arguments.
 const overview = introduction + `

@@ -42,7 +42,7 @@ cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 	c.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	c.Flags().BoolVar(&newList, "new-access-list", false, "start with an empty access list if this authority has lost all or part of its own")
 	config.AddFlags(c.Flags())
-	listFlagsFirst(c, "bootstrap", "invite", "profile", "network", "listen")
+	listFlagsFirst(c, "bootstrap", "invite", "link", "profile", "network", "listen")
 	return c
 }
 

@@ -48,7 +48,7 @@ func simInputs() []*simInput {
 		countInput(func(c *config) *int { return &c.Nodes }).named("nodes", "number of nodes, 2 to 1000000; at most 10000 for p2pnode"),
 		countInput(func(c *config) *int { return &c.Fanout }).named("fanout", "peers that a node gossips to, 1 to 32; at least 2 for p2pnode"),
 		durationInput(func(c *config) *time.Duration { return &c.Interval }).named("interval", "length of a round, 1ms to 1h"),
-		durationInput(func(c *config) *time.Duration { return &c.Latency }).named("latency", "one-way delay of a link in the model p2pnode, 1ms to 500ms"),
+		durationInput(func(c *config) *time.Duration { return &c.Latency }).named("latency", "one-way delay between two nodes in the model p2pnode, 1ms to 500ms"),
 		shareInput(func(c *config) *float64 { return &c.Loss }).named("loss", "messages that are lost, such as 5% or 0.05; at most 90%"),
 		shareInput(func(c *config) *float64 { return &c.Failed }).named("failed", "nodes that crash just before the update; at most 90%"),
 	}

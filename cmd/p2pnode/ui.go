@@ -30,7 +30,7 @@ func (a *app) uiCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ui",
 		Short: "Open a live dashboard in the browser",
-		Long: `Serve a dashboard on 127.0.0.1 until Ctrl-C, print a link to it, and open the link if there is a desktop. A link admits one
+		Long: `Serve a dashboard on 127.0.0.1 until Ctrl-C, print its URL, and open that if there is a desktop. A URL admits one
 browser and expires after 60 s; press Enter to print another.
 
 The page shows the peer graph, convergence, members, keys, jobs and events as one node sees them. It is read-only unless you
@@ -55,7 +55,7 @@ name no node and your own is not running.`,
 		},
 	}
 	c.Flags().BoolVar(&write, "write", false, "let the page write keys, cancel jobs and run netcheck (default true in a testnet)")
-	c.Flags().BoolVar(&noOpen, "no-open", false, "only print the link")
+	c.Flags().BoolVar(&noOpen, "no-open", false, "only print the URL")
 	c.Flags().Uint16Var(&port, "port", 0, "TCP port to listen on (default: a free one)")
 	return c
 }
@@ -111,7 +111,7 @@ func (a *app) serveDashboard(ctx context.Context, cfg dashboard.Config, port uin
 	}
 	a.note("dashboard of %s (%s):", subject, mode)
 	printLink()
-	a.note("The link works once, within 60 s. Press Enter for a new link, or Ctrl-C to stop.")
+	a.note("The URL works once, within 60 s. Press Enter for a new one, or Ctrl-C to stop.")
 	if open && a.terminal() && !a.json {
 		openBrowser(server.Link(l.Addr()))
 	}
@@ -129,7 +129,7 @@ func (a *app) serveDashboard(ctx context.Context, cfg dashboard.Config, port uin
 	return ended(ctx)
 }
 
-// openBrowser opens url on the desktop, if there is one. It ignores failures, since the user can open the printed link.
+// openBrowser opens url on the desktop, if there is one. It ignores failures, since the user can open the printed URL.
 func openBrowser(url string) {
 	var cmd *exec.Cmd
 	switch {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// CodeLifetime is how long the code in a link is valid.
+// CodeLifetime is how long the code in a URL is valid.
 const CodeLifetime = time.Minute
 
 // secret is the hash of a code or a cookie. Looking up hashes keeps the time of a lookup from revealing the value.
@@ -63,7 +63,7 @@ func (a *access) admits(r *http.Request) bool {
 // cookieName includes the port, because browsers share cookies between ports and several dashboards may be open.
 func cookieName(r *http.Request) string { return "p2pnode-ui-" + (&url.URL{Host: r.Host}).Port() }
 
-const newLinkHint = "Press Enter in the terminal that runs 'p2pnode ui' to get a new link."
+const newLinkHint = "Press Enter in the terminal that runs 'p2pnode ui' to get a new URL."
 
 // login exchanges a code for a cookie.
 func (a *access) login(w http.ResponseWriter, r *http.Request) {
@@ -74,7 +74,7 @@ func (a *access) login(w http.ResponseWriter, r *http.Request) {
 	if cookie, ok := a.redeem(body.Code, time.Now()); ok {
 		http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: cookie, Path: "/ui/api/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	} else if !a.admits(r) {
-		writeJSON(w, http.StatusUnauthorized, failure{"This link has expired or was already used.", newLinkHint})
+		writeJSON(w, http.StatusUnauthorized, failure{"This URL has expired or was already used.", newLinkHint})
 		return
 	}
 	writeJSON(w, http.StatusOK, struct{}{})

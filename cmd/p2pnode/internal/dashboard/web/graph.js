@@ -217,7 +217,7 @@ export class Graph extends Component {
     const legend = [['mesh', 'gossip mesh'], ['direct', 'direct'], ['relay', 'relayed'], ['cut', 'cut by the partition']].filter(([kind]) => present.has(kind))
     const tools = html`
       <${Picker} label="Connections to draw" value=${shown} onPick=${(/** @type {string} */ value) => this.setState({ shown: value })}
-        options=${[['all', 'all links'], ['direct', 'direct only'], ['mesh', 'mesh only']]} />
+        options=${[['all', 'all paths'], ['direct', 'direct only'], ['mesh', 'mesh only']]} />
       <button type="button" aria-pressed=${frozen} title="Do not animate the layout" onClick=${() => this.setState({ frozen: !frozen })}>Still</button>
       <button type="button" class="wide" onClick=${() => this.save()}>Save SVG</button>`
     return html`<${Panel} id="graph" title="Peers" tools=${tools}

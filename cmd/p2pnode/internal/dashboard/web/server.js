@@ -2,7 +2,7 @@
 
 import { handlers, resetTopic, state, update } from './store.js'
 
-const GONE = { detail: "'p2pnode ui' is not running", hint: 'Start it again, and open the new link.' }
+const GONE = { detail: "'p2pnode ui' is not running", hint: 'Start it again, and open the new URL.' }
 const RETRY = 2000
 
 /**
@@ -65,7 +65,7 @@ export function select(change) {
   stream.onerror = () => {
     const refused = stream?.readyState === EventSource.CLOSED
     stream?.close()
-    handlers.unreachable(refused ? { detail: 'the dashboard refused the connection', hint: 'Close other dashboard pages, or open a new link.' } : GONE)
+    handlers.unreachable(refused ? { detail: 'the dashboard refused the connection', hint: 'Close other dashboard pages, or open a new URL.' } : GONE)
     update()
     retry = setTimeout(() => select({}), RETRY)
   }

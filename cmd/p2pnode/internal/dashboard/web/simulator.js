@@ -14,7 +14,7 @@ const SLIDERS = [
   { name: 'nodes', label: 'Nodes', unit: '', steps: [10, 20, 30, 50, 100, 200, 300, 500, 1000, 2000, 5000, 10_000], help: 'The size of the network.' },
   { name: 'fanout', label: 'Fanout', unit: '', steps: [1, 2, 3, 4, 5, 6, 8, 10], help: 'Peers that a node gossips to.' },
   { name: 'interval', label: 'Interval', unit: ' ms', steps: [20, 50, 100, 200, 300, 500, 1000], help: 'The length of a round. p2pnode has no rounds.' },
-  { name: 'latency', label: 'Latency', unit: ' ms', steps: [1, 5, 10, 25, 50, 100, 200, 500], help: 'The delay of a link. Only p2pnode uses it.' },
+  { name: 'latency', label: 'Latency', unit: ' ms', steps: [1, 5, 10, 25, 50, 100, 200, 500], help: 'The delay between two nodes. Only p2pnode uses it.' },
   { name: 'loss', label: 'Loss', unit: ' %', steps: SHARES, help: 'Messages that are lost.' },
   { name: 'failed', label: 'Failed nodes', unit: ' %', steps: SHARES, help: 'Nodes that crash just before the update.' },
 ]
