@@ -25,7 +25,7 @@ var (
 )
 
 func TestRelativeLinksResolve(t *testing.T) {
-	for _, page := range append(pages(t), readme) {
+	for _, page := range append(pages(t), readme, "../.github/CONTRIBUTING.md") {
 		for _, target := range links(read(t, page)) {
 			file, anchor, _ := strings.Cut(target, "#")
 			path := page
@@ -49,7 +49,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 // pages returns the paths of all pages but the repository's README, relative to this directory.
 func pages(t *testing.T) []string {
 	t.Helper()
-	paths := []string{"../gossipstate/PROTOCOL.md"}
+	paths := []string{"../gossipstate/PROTOCOL.md", subscriberProtocol}
 	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if filepath.Ext(path) == ".md" {
 			paths = append(paths, path)

@@ -92,8 +92,8 @@ for shell in bash zsh fish; do
 	"$work/host" completion "$shell" >"$common/completions/p2pnode.$shell"
 done
 # The manual keeps its paths, so that the links between its pages work.
-manual=(README.md LICENSE docs gossipstate/PROTOCOL.md gossipstate/js/README.md gossipstate/wire/pb/gossipstate.proto
-	gossipstate/{,broadcast/,liveness/}testdata/*.json)
+manual=(README.md LICENSE docs .github/CONTRIBUTING.md gossipstate/{PROTOCOL,SUBSCRIBER,js/README}.md
+	gossipstate/wire/pb/gossipstate.proto gossipstate/{,broadcast/,liveness/}testdata/*.json)
 find "${manual[@]}" -type f ! -name '.*' ! -name '*_test.go' | while read -r file; do
 	mkdir -p "$common/$(dirname "$file")"
 	install -m 644 "$file" "$common/$file"
