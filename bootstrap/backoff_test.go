@@ -14,7 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sparing runs a Dialer with one bootstrap peer, and gives the test what has to do with sparing it.
+// sparing runs test in virtual time with a Dialer d on host h and one bootstrap peer b. The test sets enough to tell d
+// that the node has enough neighbours.
 func sparing(t *testing.T, test func(t *testing.T, d *Dialer, enough *atomic.Bool, h, b host.Host)) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := newSimNet(t)
@@ -38,7 +39,7 @@ func sparing(t *testing.T, test func(t *testing.T, d *Dialer, enough *atomic.Boo
 	})
 }
 
-// full has b close each connection after d, as a connection manager does that has too many.
+// full makes b close each connection after d, like a connection manager that is over its limit.
 func full(b host.Host, d time.Duration) {
 	for _, c := range b.Network().Conns() {
 		c.Close()
@@ -48,7 +49,7 @@ func full(b host.Host, d time.Duration) {
 	}})
 }
 
-func TestAPeerThatLetsConnectionsGoIsDialledSeldomWhileThereAreEnoughNeighbours(t *testing.T) {
+func TestPeerThatTrimsConnectionsIsRarelyRedialledWhileNeighboursSuffice(t *testing.T) {
 	sparing(t, func(t *testing.T, d *Dialer, enough *atomic.Bool, _, b host.Host) {
 		enough.Store(true)
 		full(b, 90*time.Second)
@@ -68,7 +69,7 @@ func TestAPeerThatLetsConnectionsGoIsDialledSeldomWhileThereAreEnoughNeighbours(
 	})
 }
 
-func TestAPeerIsNotSparedWhenNeighboursAreMissing(t *testing.T) {
+func TestRedialBackoffDoesNotApplyWhileNeighboursAreMissing(t *testing.T) {
 	sparing(t, func(t *testing.T, d *Dialer, enough *atomic.Bool, _, b host.Host) {
 		full(b, 20*time.Second)
 		time.Sleep(10 * time.Minute)
@@ -76,7 +77,7 @@ func TestAPeerIsNotSparedWhenNeighboursAreMissing(t *testing.T) {
 		require.Greater(t, d.Counters().OK, uint64(20))
 
 		enough.Store(true)
-		time.Sleep(2 * time.Hour) // pauses are long now
+		time.Sleep(2 * time.Hour) // let the backoff grow
 		within(t, 15*time.Minute, "spared", func() bool { return d.State().Spared == 1 })
 		before := d.Counters().OK
 		enough.Store(false)
@@ -85,7 +86,7 @@ func TestAPeerIsNotSparedWhenNeighboursAreMissing(t *testing.T) {
 	})
 }
 
-func TestAPeerThatCannotBeReachedIsNotSpared(t *testing.T) {
+func TestRedialBackoffDoesNotApplyToUnreachablePeer(t *testing.T) {
 	sparing(t, func(t *testing.T, d *Dialer, enough *atomic.Bool, _, b host.Host) {
 		enough.Store(true)
 		require.NoError(t, b.Close())
@@ -96,7 +97,7 @@ func TestAPeerThatCannotBeReachedIsNotSpared(t *testing.T) {
 	})
 }
 
-func TestAConnectionThatLastedStartsThePausesAnew(t *testing.T) {
+func TestLongLivedConnectionResetsRedialBackoff(t *testing.T) {
 	sparing(t, func(t *testing.T, d *Dialer, enough *atomic.Bool, h, b host.Host) {
 		enough.Store(true)
 		for range 8 {

@@ -49,7 +49,7 @@ func newKey(t *testing.T) (crypto.PrivKey, peer.ID) {
 	return key, id
 }
 
-// loopbackHost is a real host on 127.0.0.1 that listens on one port of each transport named.
+// loopbackHost starts a real host that listens on the given loopback addresses.
 func loopbackHost(t *testing.T, listen ...string) host.Host {
 	t.Helper()
 	h, err := libp2p.New(libp2p.ListenAddrStrings(listen...))
@@ -92,7 +92,7 @@ func TestDialerJoinsWhenAPeerComesUpAndRejoinsWhenItComesBack(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- d.Run(ctx) }()
 
-		// Down at the start: tried at once, then again and again, with the reason in words.
+		// While the peer is down, the Dialer tries immediately, keeps retrying, and reports the reason.
 		within(t, 6*time.Second, "the first attempt failed", func() bool { return d.Counters().Timeout == 1 })
 		require.Equal(t, map[string]string{addr.String() + "/p2p/" + id.String(): "no answer in 5 s (firewall, or wrong address)"},
 			d.State().Failures)
@@ -101,7 +101,7 @@ func TestDialerJoinsWhenAPeerComesUpAndRejoinsWhenItComesBack(t *testing.T) {
 		require.Equal(t, began, d.State().Alone)
 		require.Equal(t, 1, d.State().Wanted)
 
-		// Up: joined after at most one pause and one attempt that was under way.
+		// Once the peer is up, the Dialer connects after at most one backoff and one attempt already in progress.
 		b := sim.host(t, "1.0.0.2", key)
 		within(t, 10*time.Second, "joined", func() bool { return d.State().Connected == 1 })
 		require.Empty(t, d.State().Failures)
@@ -110,7 +110,7 @@ func TestDialerJoinsWhenAPeerComesUpAndRejoinsWhenItComesBack(t *testing.T) {
 		require.True(t, h.ConnManager().IsProtected(id, ""))
 		require.Equal(t, uint64(1), d.Counters().OK)
 
-		// Away and back.
+		// The peer stops and restarts.
 		time.Sleep(steady)
 		lost := time.Now()
 		require.NoError(t, b.Close())
@@ -147,7 +147,7 @@ func TestDialerJoinsAfterALongOutage(t *testing.T) {
 	})
 }
 
-func TestDialerCountsAConnectionThatThePeerMade(t *testing.T) {
+func TestDialerCountsInboundConnectionFromBootstrapPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := newSimNet(t)
 		key, id := newKey(t)
@@ -280,7 +280,7 @@ func TestAttemptReportsEveryAddressOfAPeer(t *testing.T) {
 	require.Contains(t, words[withPeer(nameless, wanted)], "name not found")
 	require.Equal(t, Counters{IDMismatch: 1}, d.Counters(), "one attempt, counted by what tells most")
 
-	d.cfg.Foreign = func(peer.ID) string { return "it belongs to another network" } // a gate fails the attempt at such a peer
+	d.cfg.Foreign = func(peer.ID) string { return "it belongs to another network" } // a connection gater fails the attempt for such a peer
 	require.Equal(t, "it belongs to another network", d.State().Failures[withPeer(refused, wanted)])
 }
 
@@ -300,7 +300,7 @@ func TestAttemptFollowsDNSNames(t *testing.T) {
 	}
 }
 
-func TestPauseGrowsWithJitterBetweenItsBounds(t *testing.T) {
+func TestBackoffGrowsWithJitterWithinItsBounds(t *testing.T) {
 	for _, c := range []struct {
 		lost, enough bool
 		most         time.Duration
@@ -351,8 +351,8 @@ func serveGarbage(t *testing.T) *net.TCPAddr {
 	return l.Addr().(*net.TCPAddr)
 }
 
-// testResolver knows local.example (127.0.0.1), boot.example (records) and others.example (a record of id's alone). It says
-// nothing about silent.example.
+// testResolver resolves local.example to 127.0.0.1, boot.example to records, and others.example to a record for id
+// only. Queries for silent.example get no response.
 func testResolver(t *testing.T, id peer.ID, records ...string) network.MultiaddrDNSResolver {
 	t.Helper()
 	r, err := madns.NewResolver(madns.WithDefaultResolver(names{
@@ -366,7 +366,7 @@ func testResolver(t *testing.T, id peer.ID, records ...string) network.Multiaddr
 	return swarm.ResolverFromMaDNS{Resolver: r}
 }
 
-// names is a name server that, unlike go-multiaddr-dns's mock, says so when it does not have a name.
+// names is a fake DNS resolver. Unlike go-multiaddr-dns's mock, it returns an error for an unknown name.
 type names struct {
 	ips map[string]string
 	txt map[string][]string

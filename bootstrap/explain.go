@@ -119,7 +119,7 @@ func isRelayStatus(err error, status string) bool {
 	return strings.Contains(err.Error(), "error opening relay circuit: "+status)
 }
 
-// hostPort is the part of addr that a person recognizes.
+// hostPort returns the host and port of addr, for use in messages.
 func hostPort(addr ma.Multiaddr) string {
 	var host, port string
 	ma.ForEach(addr, func(c ma.Component) bool {

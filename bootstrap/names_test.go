@@ -145,7 +145,7 @@ func TestDialerTriesEveryAddressOfAName(t *testing.T) {
 	})
 }
 
-func TestNameThatLeadsOnlyToTheHostMakesItTheFirst(t *testing.T) {
+func TestHostIsFirstNodeIfBootstrapNameResolvesOnlyToItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim, dns := newSimNet(t), new(service)
 		h := sim.newHost(t, "1.0.0.1")
@@ -176,7 +176,7 @@ func (h rejecting) Connect(ctx context.Context, info peer.AddrInfo) error {
 	return errors.Join(h.Host.Connect(ctx, info), errors.New("not admitted"))
 }
 
-func TestPeerThatTheHostRejectsDoesNotStandForAName(t *testing.T) {
+func TestRejectedPeerDoesNotSatisfyBootstrapName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim, dns := newSimNet(t), new(service)
 		h, other := sim.newHost(t, "1.0.0.1"), sim.newHost(t, "1.0.0.2")

@@ -22,7 +22,8 @@ const (
 	SlugUnusableMultiaddr = "unusable-multiaddr" // well-formed, but cannot be dialled
 )
 
-// maxAddrLen is the longest address read, in bytes. A relayed address with two peer ids and a long name has about 400.
+// maxAddrLen is the maximum length of an address, in bytes. A relayed address with two peer IDs and a long name has
+// about 400.
 const maxAddrLen = 1024
 
 // AddrError explains to a user what is wrong with one bootstrap address.
@@ -181,7 +182,8 @@ type part struct {
 	value    string
 }
 
-// split takes a multiaddr apart and checks every name and value by itself, so that an error can name the faulty one.
+// split parses a multiaddr into parts. It checks each name and value separately, so that an error can name the invalid
+// one.
 func split(s string) ([]part, error) {
 	switch {
 	case s == "":
@@ -226,7 +228,7 @@ func split(s string) ([]part, error) {
 	return parts, nil
 }
 
-// notMultiaddr explains a text that does not start with a slash.
+// notMultiaddr returns the error for an address that does not start with a slash.
 func notMultiaddr(s string) *AddrError {
 	if _, err := peer.Decode(s); err == nil {
 		return fault(SlugBadMultiaddr, s, "write /ip4/ADDRESS/tcp/4747/p2p/"+s, "bootstrap %s is a peer id without an address", quote(s))
@@ -267,12 +269,12 @@ func missingValue(s, name string) *AddrError {
 	return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s ends after /%s, without its value", quote(s), name)
 }
 
-// checkValue explains a value that its protocol does not take.
+// checkValue returns an error if value is not valid for the named protocol.
 func checkValue(s, name, value string) error {
 	if name == "p2p" {
 		return checkPeerID(s, value)
 	}
-	v4 := false // the library takes an IPv4 address after /ip6
+	v4 := false // the multiaddr library accepts an IPv4 address after /ip6
 	if ip, err := netip.ParseAddr(value); err == nil {
 		v4 = ip.Is4()
 	}
@@ -293,13 +295,13 @@ func checkValue(s, name, value string) error {
 	return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not %s", quote(s), quote(value), want)
 }
 
-// checkPeerID explains an id that does not decode. The text form has no checksum: a changed letter shows only when the
-// bytes are no longer a key.
+// checkPeerID returns an error if value is not a valid peer ID. The text form has no checksum, so a typo is detected
+// only if the bytes no longer decode to a key.
 func checkPeerID(s, value string) error {
 	id, err := peer.Decode(value)
 	if err == nil {
 		_, err = id.ExtractPublicKey()
-		if errors.Is(err, peer.ErrNoPublicKey) { // a hashed id: nothing more to check
+		if errors.Is(err, peer.ErrNoPublicKey) { // the ID is a hash, so there is no key to check
 			err = nil
 		}
 	}
@@ -307,7 +309,7 @@ func checkPeerID(s, value string) error {
 		return nil
 	}
 	const base58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
-	const shortest, ed25519 = 46, 52 // characters: an id that starts with Qm, and one that starts with 12D3Koo
+	const shortest, ed25519 = 46, 52 // lengths in characters of IDs that start with Qm and with 12D3Koo
 	why := "it does not decode: was a letter changed?"
 	strange := strings.IndexFunc(value, func(r rune) bool { return !strings.ContainsRune(base58, r) })
 	switch {

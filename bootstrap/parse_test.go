@@ -15,7 +15,7 @@ const (
 	idQ = "QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N"
 )
 
-func TestParseTakesEveryUsableForm(t *testing.T) {
+func TestParseAcceptsEveryUsableForm(t *testing.T) {
 	for _, addr := range []string{
 		"/ip4/203.0.113.7/tcp/4747",
 		"/ip4/203.0.113.7/udp/4747/quic-v1",
@@ -140,7 +140,8 @@ func TestParseAllMergesTheAddressesOfOnePeer(t *testing.T) {
 	require.Empty(t, none)
 }
 
-// FuzzParse: no input panics, an error is always an AddrError, and what parses can be printed and parsed again.
+// FuzzParse checks that Parse never panics, that every error is an AddrError, and that a parsed address can be printed
+// and parsed again.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{
 		"/ip4/203.0.113.7/tcp/4747/p2p/" + idA,

@@ -148,7 +148,7 @@ func (m cacheEntry) decode(now time.Time) (Peer, error) {
 	return p, nil
 }
 
-// past is t, or now when the clock has been set back since.
+// past returns t, or now if t is in the future because the clock has been set back.
 func past(t, now time.Time) time.Time {
 	if t.After(now) {
 		return now

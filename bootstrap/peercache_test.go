@@ -31,12 +31,12 @@ func remembered(t *testing.T, n int) []Peer {
 	return peers
 }
 
-func TestRememberedPeersAreReadAsTheyWereWritten(t *testing.T) {
+func TestPeerCacheRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "peers.json")
 	none, err := ReadPeers(path, noon)
 	require.NoError(t, err)
 	require.Empty(t, none)
-	for _, n := range []int{0, 3, 7} { // each in place of the one before
+	for _, n := range []int{0, 3, 7} { // each write replaces the previous file
 		peers := remembered(t, n)
 		require.NoError(t, WritePeers(path, peers))
 		got, err := ReadPeers(path, noon)
@@ -51,7 +51,7 @@ func TestRememberedPeersAreReadAsTheyWereWritten(t *testing.T) {
 	require.Len(t, files, 1, "nothing is left of the writing")
 }
 
-func TestAMemoryIsBounded(t *testing.T) {
+func TestPeerCacheSizeIsBounded(t *testing.T) {
 	for name, long := range map[string]string{
 		"a relayed address": "/dns4/" + strings.Repeat("a.", 100) + "example/udp/65535/quic-v1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit",
 		"a name of no text": "/dns4/" + strings.Repeat("\xff", 120) + "/tcp/1",
@@ -72,7 +72,7 @@ func TestAMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestADamagedMemoryIsSaidAndPutAside(t *testing.T) {
+func TestDamagedPeerCacheIsReportedAndRenamed(t *testing.T) {
 	_, id := newKey(t)
 	one := `{"id":"` + id.String() + `","addrs":["/ip4/192.0.2.1/tcp/1"],"alive":"2026-11-22T12:00:00Z"}`
 	for name, text := range map[string]string{
@@ -103,7 +103,7 @@ func TestADamagedMemoryIsSaidAndPutAside(t *testing.T) {
 	}
 }
 
-func TestTimesFromAfterNowAreNow(t *testing.T) {
+func TestFutureTimesInPeerCacheAreClampedToNow(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "peers.json")
 	require.NoError(t, WritePeers(path, remembered(t, 1)))
 	got, err := ReadPeers(path, noon.Add(-24*time.Hour))
@@ -112,7 +112,7 @@ func TestTimesFromAfterNowAreNow(t *testing.T) {
 	require.Equal(t, noon.Add(-24*time.Hour), got[0].Failed)
 }
 
-// A name is looked up at every attempt, so a peer that moved is found where its name leads now.
+// A name is resolved on every attempt, so a peer that has moved is found at its new address.
 func TestEveryAttemptLooksTheNameUpAgain(t *testing.T) {
 	other := loopbackHost(t, "/ip4/127.0.0.1/tcp/0")
 	port, err := other.Addrs()[0].ValueForProtocol(ma.P_TCP)

@@ -13,12 +13,12 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// resolution is what one attempt knows of one given address.
+// resolution is the result of resolving one configured address in one connection attempt.
 type resolution struct {
 	given ma.Multiaddr
-	text  string         // given with /p2p/, as State names it
-	addrs []ma.Multiaddr // to dial, without names and /p2p/
-	err   error          // why there are none
+	text  string         // given, followed by /p2p/ID, as State reports it
+	addrs []ma.Multiaddr // addresses to dial, without DNS names and /p2p/
+	err   error          // why addrs is empty
 }
 
 // resolutions has one entry for each address of a peer, in order.
@@ -49,7 +49,7 @@ func resolve(ctx context.Context, names network.MultiaddrDNSResolver, info peer.
 	return out
 }
 
-// lookUp replaces a name at the start of addr by what it stands for: nothing when no record leads to id.
+// lookUp resolves the DNS name at the start of addr. It returns no addresses if no record matches id.
 func lookUp(ctx context.Context, names network.MultiaddrDNSResolver, id peer.ID, addr ma.Multiaddr) ([]ma.Multiaddr, error) {
 	most := maxResolved
 	if id == "" {
@@ -88,7 +88,7 @@ func lookUp(ctx context.Context, names network.MultiaddrDNSResolver, id peer.ID,
 	return out, nil
 }
 
-// dialable returns all addresses to dial, without repetitions.
+// dialable returns all addresses to dial, without duplicates.
 func (rs resolutions) dialable() []ma.Multiaddr {
 	var out []ma.Multiaddr
 	for _, r := range rs {

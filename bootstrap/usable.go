@@ -7,7 +7,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// checkUsable explains why a well-formed multiaddr can't be a bootstrap address. It walks this grammar:
+// checkUsable returns an error if a well-formed multiaddr cannot be used as a bootstrap address. It checks this
+// grammar:
 //
 //	address   = hop "/p2p/" ID [ "/p2p-circuit/p2p/" ID ]
 //	hop       = "/dnsaddr/" NAME [ transport ] | host transport
@@ -76,7 +77,7 @@ func checkHop(s string, parts []part) ([]part, error) {
 func checkIP(s, value string) error {
 	ip, err := netip.ParseAddr(value)
 	if err != nil {
-		return nil // other spellings the multiaddr library takes; dialling will tell
+		return nil // the multiaddr library accepts other spellings; the dial will report any problem
 	}
 	switch {
 	case ip.IsUnspecified():

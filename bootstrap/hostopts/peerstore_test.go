@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// leave does what identify does when the last connection of a peer is gone.
+// leave updates the address TTLs of p as identify does when the last connection to a peer closes.
 func leave(ps peerstore.Peerstore, p peer.ID) {
 	addrs := ps.Addrs(p)
 	ps.UpdateAddrs(p, peerstore.ConnectedAddrTTL, peerstore.TempAddrTTL)
@@ -22,7 +22,7 @@ func leave(ps peerstore.Peerstore, p peer.ID) {
 	ps.UpdateAddrs(p, peerstore.TempAddrTTL, 0)
 }
 
-func TestNothingIsLeftOfPeersThatAreLongGone(t *testing.T) {
+func TestPeerstoreForgetsLongDisconnectedPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ps, err := newPeerstore()
 		require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestNothingIsLeftOfPeersThatAreLongGone(t *testing.T) {
 	})
 }
 
-func TestWhatIsKnownOfPeersIsBounded(t *testing.T) {
+func TestPeerstoreSizeIsBounded(t *testing.T) {
 	ps, err := newPeerstore()
 	require.NoError(t, err)
 	defer ps.Close()

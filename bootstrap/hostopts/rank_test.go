@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTCPIsDialledFirstOnTheLocalNetworkAlone(t *testing.T) {
+func TestTCPIsDialledFirstOnlyOnTheLocalNetwork(t *testing.T) {
 	const relay = "/p2p/12D3KooWJBaFoQhDUZ43cPstjynvtPXLN7U1qFwcPpjMWbFYEFHm/p2p-circuit"
 	for _, test := range []struct {
 		name  string

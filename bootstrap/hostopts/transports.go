@@ -57,7 +57,7 @@ func certificateTemplate() (*x509.Certificate, error) {
 	}
 	return &x509.Certificate{
 		SerialNumber: serials[0],
-		Subject:      pkix.Name{SerialNumber: serials[1].String()}, // an issuer must be named: RFC 5280, 4.1.2.4
+		Subject:      pkix.Name{SerialNumber: serials[1].String()}, // RFC 5280, 4.1.2.4 requires a non-empty issuer
 		NotBefore:    time.Unix(0, 0),
 		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
 	}, nil

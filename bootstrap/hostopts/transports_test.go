@@ -22,8 +22,8 @@ func newSecured(t *testing.T, listen string, secured ...libp2p.Option) host.Host
 	return h
 }
 
-// That nodes meet whose clocks differ is a test of processes: see package testnet.
-func TestHostsOverTCPNeedNoCertificateAndSpeakTLSToWhoSpeaksNothingElse(t *testing.T) {
+// Package testnet tests, with real processes, that nodes with different clocks can connect.
+func TestTCPPrefersNoiseAndFallsBackToTLS(t *testing.T) {
 	const listen = "/ip4/127.0.0.1/tcp/0"
 	secured, err := transports(tcp.NewTCPTransport)
 	require.NoError(t, err)
@@ -37,7 +37,7 @@ func TestHostsOverTCPNeedNoCertificateAndSpeakTLSToWhoSpeaksNothingElse(t *testi
 	}
 }
 
-func TestTransportsServeMoreThanOneHost(t *testing.T) {
+func TestTransportsOptionIsReusableAcrossHosts(t *testing.T) {
 	const listen = "/ip4/127.0.0.1/udp/0/quic-v1"
 	secured, err := transports(tcp.NewTCPTransport)
 	require.NoError(t, err)
