@@ -220,7 +220,7 @@ func accessEffects(done api.AccessOutcome) (effects string) {
 	return effects
 }
 
-// changeAccess has the node change its access list and says what is so now.
+// changeAccess asks the node to change its access list, and prints the result.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
 	limit := requestTimeout
 	if change.Write != nil || change.Do == "grant" {
@@ -277,11 +277,11 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 	})
 }
 
-// warnOfLocked tells of the shared keys that nobody may write: a revocation leaves such when the peer was the last who might.
+// warnOfLocked warns about shared keys that no peer may write, which happens when their last writer is revoked.
 func (a *app) warnOfLocked(ctx context.Context, node *api.Client) {
 	list, err := node.Access(ctx)
 	if err != nil {
-		return // what was asked for is done
+		return // the requested change has succeeded
 	}
 	for _, r := range list.Rules {
 		if r.Kind == "write" && len(r.Writers) == 0 {

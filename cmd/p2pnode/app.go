@@ -22,15 +22,15 @@ import (
 	"github.com/p2pnode/p2pnode/testnet"
 )
 
-// requestTimeout is how long a command that asks one question waits for its answer, unless --timeout says otherwise.
+// requestTimeout is the default --timeout of a command that makes a single request.
 const requestTimeout = 10 * time.Second
 
-// app is one command line: its streams and the flags that every command takes.
+// app holds the standard streams and the global flags of one invocation.
 type app struct {
 	in       io.Reader
 	out, err io.Writer
-	lost     atomic.Pointer[error] // why printf could not write, the first time; run calls it from several goroutines
-	signals  chan os.Signal        // those that end the command
+	lost     atomic.Pointer[error] // first write error of printf; atomic because run prints from several goroutines
+	signals  chan os.Signal        // signals that stop the command
 
 	json, quiet, verbose, noColor bool
 
@@ -38,8 +38,8 @@ type app struct {
 	home    string
 	node    string
 	timeout duration
-	topic   string // of state and work commands
-	config  string // of init
+	topic   string // --topic of the state and work commands
+	config  string // --config of init
 
 	command string // the running command, such as "state-get"
 
@@ -105,7 +105,8 @@ func (a *app) apiAddr() (string, error) {
 	return "unix:" + p.Socket, p.CheckSocket()
 }
 
-// next is a command line for the same node: what follows p2pnode, with the flags that say which node and topic as they were given.
+// next returns a p2pnode command line with the given words, and with the flags of this invocation that select the node
+// and topic.
 func (a *app) next(words ...string) string {
 	for _, f := range []struct{ name, value string }{
 		{"--home", a.home}, {"--node", a.node}, {"--api", a.api}, {"--config", a.config}, {"--topic", a.topic},
@@ -121,7 +122,7 @@ func (a *app) next(words ...string) string {
 	return line
 }
 
-// client makes a client of the node that the flags mean.
+// client returns an API client for the node that the flags select.
 func (a *app) client() (*api.Client, error) {
 	addr, err := a.apiAddr()
 	if err != nil {
@@ -135,7 +136,7 @@ func (a *app) client() (*api.Client, error) {
 	return c.WithTopic(a.topic).WithToken(token), err
 }
 
-// deadline bounds ctx by --timeout, or else by standard; 0 is no bound.
+// deadline limits ctx to --timeout, or to standard if the flag is not set. Zero means no limit.
 func (a *app) deadline(ctx context.Context, standard time.Duration) (context.Context, context.CancelFunc) {
 	d := standard
 	if a.timeout.set {
@@ -147,7 +148,7 @@ func (a *app) deadline(ctx context.Context, standard time.Duration) (context.Con
 	return context.WithTimeout(ctx, d)
 }
 
-// ask makes a client and a context for one question, and closes both after f.
+// ask calls f with a client and a context for a single request, and releases both afterwards.
 func (a *app) ask(ctx context.Context, f func(context.Context, *api.Client) error) error {
 	return a.talk(ctx, requestTimeout, f)
 }
@@ -170,7 +171,7 @@ func (a *app) warnStale(state string) {
 	a.warn("this node is "+state+", so its view may be incomplete or out of date", "p2pnode health")
 }
 
-// ended is how an endless stream ends: well by Ctrl-C, as a time-out by --timeout.
+// ended returns the result of a streaming command that has stopped: nil after Ctrl-C, a timeout error after --timeout.
 func ended(ctx context.Context) error {
 	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) {
 		return node.NewError(node.CodeTimeout, err, "the time limit set by --timeout expired", "")
@@ -194,21 +195,21 @@ func (a *app) writeJSON(v any) error {
 	return err
 }
 
-// printf writes data to stdout. Callers need not look whether it could: execute does at the end.
+// printf writes to stdout. It records a write error, which execute reports when the command ends.
 func (a *app) printf(format string, args ...any) {
 	if _, err := fmt.Fprintf(a.out, format, args...); err != nil {
 		a.lost.CompareAndSwap(nil, &err)
 	}
 }
 
-// note writes a message for people to stderr, unless --quiet or --json.
+// note writes an informational message to stderr, unless --quiet or --json is set.
 func (a *app) note(format string, args ...any) {
 	if !a.quiet && !a.json {
 		fmt.Fprintf(a.err, format+"\n", args...)
 	}
 }
 
-// warn writes a warning to stderr, even with --quiet: it tells of something that will not do what was meant.
+// warn writes a warning to stderr, even with --quiet, because something will not work as the user intended.
 func (a *app) warn(detail, hint string) {
 	fmt.Fprintf(a.err, "p2pnode: warning: %s\n", detail)
 	if hint != "" {
@@ -216,7 +217,7 @@ func (a *app) warn(detail, hint string) {
 	}
 }
 
-// terminal reports whether stdout is one, so that a person reads along.
+// terminal reports whether stdout is an interactive terminal.
 func (a *app) terminal() bool { return isTerminal(a.out) && os.Getenv("TERM") != "dumb" }
 
 // colors reports whether tables may be coloured: https://no-color.org.
@@ -236,8 +237,8 @@ func firstOf(values ...string) string {
 	return ""
 }
 
-// nonEmpty is a flag that says which node, topic or owner is meant. An empty one would mean another, and is most likely that of a
-// script whose variable is not set: it is refused.
+// nonEmpty is a flag value that selects a node, topic or owner. It rejects the empty string, which most likely comes
+// from an unset variable in a script and would select a different one.
 type nonEmpty string
 
 func (s *nonEmpty) String() string { return string(*s) }
@@ -252,7 +253,7 @@ func (s *nonEmpty) Set(text string) error {
 
 func (s *nonEmpty) Type() string { return "string" }
 
-// duration is a flag of a duration above zero that insists on a unit.
+// duration is a flag value that holds a positive duration and requires a unit.
 type duration struct {
 	d   time.Duration
 	set bool

@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// load reads a configuration as run would, with only the environment given.
+// load loads a configuration as run does, with env as the only P2PNODE_ variables.
 func load(t *testing.T, file string, env map[string]string, args ...string) (node.Config, string, error) {
 	t.Helper()
 	for _, pair := range os.Environ() {
@@ -38,7 +38,7 @@ func load(t *testing.T, file string, env map[string]string, args ...string) (nod
 	return cfg, errs.String(), err
 }
 
-func TestFlagBeatsEnvironmentBeatsFileBeatsProfile(t *testing.T) {
+func TestSettingPrecedenceIsFlagEnvironmentFileProfile(t *testing.T) {
 	file := "profile = \"wan\"\n[network]\nname = \"file\"\nlow_peers = 3\ntopics = [\"file\"]\n[membership]\nbeat_interval = \"1s\"\n"
 	cfg, said, err := load(t, file, map[string]string{
 		"P2PNODE_NETWORK_NAME": "env", "P2PNODE_NETWORK_TOPICS": "one,two", "P2PNODE_NODE_TAGS": "zone=eu,rack=7",
@@ -58,7 +58,7 @@ func TestFlagBeatsEnvironmentBeatsFileBeatsProfile(t *testing.T) {
 	require.False(t, cfg.Network.MDNS, "profile wan, named in the file")
 }
 
-func TestANodeIsMadeQuietByFlagEnvironmentOrFile(t *testing.T) {
+func TestQuietModeIsSetByFlagEnvironmentOrFile(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		env  map[string]string
@@ -78,7 +78,7 @@ func TestANodeIsMadeQuietByFlagEnvironmentOrFile(t *testing.T) {
 	}
 }
 
-func TestAListByFlagReplacesThatOfTheEnvironment(t *testing.T) {
+func TestListFromFlagReplacesListFromEnvironment(t *testing.T) {
 	cfg, _, err := load(t, "", map[string]string{"P2PNODE_NETWORK_TOPICS": "one,two"}, "--topic", "three")
 	require.NoError(t, err)
 	require.Equal(t, []string{"three"}, cfg.Network.Topics)
@@ -96,7 +96,7 @@ func TestTagFlagsReplaceAllOtherTags(t *testing.T) {
 	require.Equal(t, map[string]string{"c": "3,4", "d": "5"}, cfg.Node.Tags)
 }
 
-func TestSettingsAreFoundWhereTheyStand(t *testing.T) {
+func TestLineOfSettingIsFoundInEveryTOMLForm(t *testing.T) {
 	for file, line := range map[string]int{
 		"\n[node]\ntags = { a = \"1\" }\n":    3,
 		"\n[node]\n\ntags.a = \"1\"\n":        4,
@@ -107,7 +107,7 @@ func TestSettingsAreFoundWhereTheyStand(t *testing.T) {
 	}
 }
 
-func TestTheProfileIsTakenFromWhereverItIsSaid(t *testing.T) {
+func TestProfileIsSetByFlagEnvironmentOrFile(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		env  map[string]string
@@ -124,7 +124,7 @@ func TestTheProfileIsTakenFromWhereverItIsSaid(t *testing.T) {
 	}
 }
 
-func TestTheSocketIsFoundFromAnyDirectory(t *testing.T) {
+func TestAPISocketPathIsMadeAbsolute(t *testing.T) {
 	here, err := os.Getwd()
 	require.NoError(t, err)
 	for given, want := range map[string]string{
@@ -136,7 +136,7 @@ func TestTheSocketIsFoundFromAnyDirectory(t *testing.T) {
 	}
 }
 
-func TestNothingSaidIsTheDefault(t *testing.T) {
+func TestEmptyConfigurationYieldsDefaults(t *testing.T) {
 	cfg, said, err := load(t, "", map[string]string{"P2PNODE_NETWORK_NAME": ""})
 	require.NoError(t, err)
 	require.Empty(t, said)
@@ -145,8 +145,8 @@ func TestNothingSaidIsTheDefault(t *testing.T) {
 	require.Equal(t, want, cfg)
 }
 
-// The file that init writes says the defaults: with every line active it means the same as without it.
-func TestFreshConfigIsTheDefaults(t *testing.T) {
+// The file that init writes lists the defaults, so uncommenting every line must not change the configuration.
+func TestFileWrittenByInitMatchesDefaults(t *testing.T) {
 	for _, profile := range []string{node.ProfileLocal, node.ProfileLAN, node.ProfileWAN} {
 		text := config.FreshFile(profile)
 		all := strings.ReplaceAll(text[strings.IndexByte(text, '\n')+1:], "\n# ", "\n")
@@ -180,7 +180,7 @@ func TestConsulPrefixesAreAList(t *testing.T) {
 	}
 }
 
-func TestLikelyKey(t *testing.T) {
+func TestLikelyKeySuggestsTheIntendedSetting(t *testing.T) {
 	for wrong, want := range map[string]string{
 		"network.bootsrap": "network.bootstrap",
 		"bootstrap":        "network.bootstrap",

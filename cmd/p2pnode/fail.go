@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet"
 )
 
-// fail writes err to stderr and returns the exit code it stands for.
+// fail writes err to stderr and returns the corresponding exit code.
 func (a *app) fail(ctx context.Context, cmd *cobra.Command, args []string, err error) int {
 	if sig := (*signalError)(nil); errors.As(context.Cause(ctx), &sig) && errors.Is(err, context.Canceled) {
 		return signalExit(sig.signal)
@@ -56,12 +56,12 @@ func (a *app) fail(ctx context.Context, cmd *cobra.Command, args []string, err e
 	return e.Exit
 }
 
-// saidError is a failure that stdout has told already: only its exit code is left.
+// saidError is a failure that has already been reported on stdout. It carries only the exit code.
 type saidError struct{ exit int }
 
 func (e saidError) Error() string { return fmt.Sprintf("exit code %d", e.exit) }
 
-// errorLine is an error as --json writes it.
+// errorLine is the --json form of an error.
 type errorLine struct {
 	Error  errorFields `json:"error"`
 	Schema string      `json:"schema"`
@@ -75,7 +75,7 @@ type errorFields struct {
 	Exit   int      `json:"exit"`
 }
 
-// wantsJSON looks for --json in a command line whose flags could not be read.
+// wantsJSON reports whether args contain --json. It is used when flag parsing has failed.
 func wantsJSON(args []string) bool {
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]
@@ -83,7 +83,7 @@ func wantsJSON(args []string) bool {
 	return slices.Contains(args, "--json") || slices.Contains(args, "--json=true")
 }
 
-// explain makes of any error the one that is shown.
+// explain converts any error to the one that is shown to the user.
 func explain(err error, a *app) *node.Error {
 	var (
 		own         *node.Error
@@ -120,7 +120,7 @@ func answerWithCode(err error, code string) *api.Error {
 	return nil
 }
 
-// answerError is what the node answered. A code that this program does not know is of a newer node.
+// answerError converts an error response of the API. An unknown code is assumed to come from a newer node.
 func answerError(e *api.Error) *node.Error {
 	detail := e.Error()
 	if lacksRoute(e) {
@@ -166,7 +166,7 @@ func unreachableError(e *api.UnreachableError, a *app) *node.Error {
 	return node.NewError(node.CodeAPINotRunning, e, detail, hint)
 }
 
-// addressError is about where the API is, or should be.
+// addressError converts an error about the API's listen address.
 func addressError(e *api.ListenError) *node.Error {
 	code := node.CodeListenLost
 	switch {
@@ -178,7 +178,7 @@ func addressError(e *api.ListenError) *node.Error {
 	return node.NewError(code, e, e.Error(), e.Hint)
 }
 
-// usageError is a command line that is wrong.
+// usageError returns an error for an invalid command line.
 func usageError(format string, args ...any) error {
 	return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf(format, args...), "")
 }

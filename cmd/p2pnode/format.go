@@ -14,10 +14,10 @@ import (
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 )
 
-// none stands in a table for what is not known or not there.
+// none is the table cell for an unknown or absent value.
 const none = "-"
 
-// status colours a member's status or a job's state; the word says the same.
+// status colours a member's status or a job's state. The colour only repeats what the word says.
 func (a *app) status(s string) string {
 	if !a.colors() {
 		return s
@@ -34,7 +34,7 @@ func (a *app) status(s string) string {
 	}
 }
 
-// shortID is a peer id as tables show it: its first 4 and last 4 characters.
+// shortID abbreviates a peer ID to its first and last 4 characters.
 func shortID(id string) string {
 	if len(id) <= 12 {
 		return plain(id)
@@ -42,7 +42,7 @@ func shortID(id string) string {
 	return plain(id[:4] + "…" + id[len(id)-4:])
 }
 
-// shortHash is a hash as tables show it.
+// shortHash abbreviates a hash for a table.
 func shortHash(h string) string { return shortID(h) }
 
 // escapeJSON writes the unprintable characters in the strings of compact JSON as \u202e and the like.
@@ -57,7 +57,7 @@ func escapeJSON(text []byte) (out []byte) {
 	return out
 }
 
-// shellWord is s as a shell takes it for one word.
+// shellWord quotes s, if necessary, so that a shell reads it as one word.
 func shellWord(s string) string {
 	special := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:=@%+,", r)
@@ -68,7 +68,7 @@ func shellWord(s string) string {
 	return plain("'" + strings.ReplaceAll(s, "'", `'\''`) + "'")
 }
 
-// cell is plain text of at most width runes; none for the empty string.
+// cell escapes s and truncates it to width runes. It returns the placeholder none if s is empty.
 func cell(s string, width int) string {
 	if s == "" {
 		return none
@@ -84,7 +84,7 @@ func cell(s string, width int) string {
 	return s
 }
 
-// size is a number of bytes for people.
+// size formats a number of bytes with a binary unit.
 func size(n int) string {
 	if n < 1024 {
 		return strconv.Itoa(n) + " B"
@@ -96,7 +96,7 @@ func size(n int) string {
 	return strings.Replace(fmt.Sprintf("%.1f %s", f, units[0]), ".0 ", " ", 1)
 }
 
-// span is a length of time for people, in its largest unit or two: 180ms, 9.5s, 3h12m, 5d.
+// span formats a duration in its largest one or two units: 180ms, 9.5s, 3h12m, 5d.
 func span(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -116,19 +116,20 @@ func span(d time.Duration) string {
 	}
 }
 
-// offset is a difference of clocks in seconds for people, with its sign; none for nil.
+// offset formats a clock offset, given in seconds, with its sign. It returns the placeholder none if s is nil.
 func offset(s *float64) string {
 	if s == nil {
 		return none
 	}
-	d := seconds(*s).Round(time.Millisecond) // no -0s
+	d := seconds(*s).Round(time.Millisecond) // rounding avoids "-0s"
 	if d < 0 {
 		return span(d)
 	}
 	return "+" + span(d)
 }
 
-// age is the time from t to now for people; none for the zero time. A clock that is ahead makes it "now".
+// age formats the time from t to now. It returns the placeholder none for the zero time, and "now" if t is in the
+// future.
 func age(t, now time.Time) string {
 	if t.IsZero() {
 		return none
@@ -139,7 +140,7 @@ func age(t, now time.Time) string {
 	return "now"
 }
 
-// group writes n in groups of three digits.
+// group formats n in groups of three digits.
 func group(n uint64) string {
 	digits := strconv.FormatUint(n, 10)
 	var b strings.Builder
@@ -152,7 +153,7 @@ func group(n uint64) string {
 	return b.String()
 }
 
-// rate is a number of nonces a second for people.
+// rate formats a number of nonces per second.
 func rate(perSecond float64) string {
 	switch {
 	case perSecond >= 1e9:
@@ -168,7 +169,7 @@ func rate(perSecond float64) string {
 	}
 }
 
-// share is done of total in percent. It says 100 only when nothing is left, and 0 only when nothing is done.
+// share formats done as a percentage of total. It shows 100 only if everything is done, and 0 only if nothing is.
 func share(done, total uint64) string {
 	if total == 0 {
 		return none

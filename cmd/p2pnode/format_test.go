@@ -23,7 +23,7 @@ func TestShortID(t *testing.T) {
 	require.NotContains(t, shortID("\x1b[2Jaaaaaaaaaaaaaaaaaaa"), "\x1b")
 }
 
-func TestPlainShowsWhatWouldSteerATerminal(t *testing.T) {
+func TestPlainEscapesTerminalControlCharacters(t *testing.T) {
 	for in, want := range map[string]string{
 		"teal":         "teal",
 		"größe":        "größe",
@@ -38,19 +38,19 @@ func TestPlainShowsWhatWouldSteerATerminal(t *testing.T) {
 	}
 }
 
-func TestCellCutsAtRunes(t *testing.T) {
+func TestCellTruncatesAtRuneBoundaries(t *testing.T) {
 	require.Equal(t, none, cell("", 10))
 	require.Equal(t, "größ…", cell("größenwahn", 5))
 	require.Equal(t, "größe", cell("größe", 5))
 }
 
-func TestSize(t *testing.T) {
+func TestSizeFormatsBytesWithBinaryUnits(t *testing.T) {
 	for n, want := range map[int]string{0: "0 B", 1023: "1023 B", 1024: "1 KiB", 1126: "1.1 KiB", 1 << 20: "1 MiB", 1<<20 - 1: "1 MiB", 64 << 10: "64 KiB", 5 << 40: "5 TiB"} {
 		require.Equal(t, want, size(n), "%d", n)
 	}
 }
 
-func TestSpan(t *testing.T) {
+func TestSpanFormatsDurationsInTheirLargestUnits(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		0: "0s", 180 * time.Millisecond: "180ms", 1800 * time.Millisecond: "1.8s", 9999 * time.Millisecond: "9.9s", 42 * time.Second: "42s",
 		182 * time.Second: "3m02s", 3*time.Hour + 12*time.Minute: "3h12m", 120 * time.Hour: "5d", -time.Minute: "-1m00s",
@@ -59,8 +59,8 @@ func TestSpan(t *testing.T) {
 	}
 }
 
-func TestTheAddressToShareIsTheOneThatMostCanReach(t *testing.T) {
-	var addrs []multiaddr.Multiaddr // from the worst to the best
+func TestShareablePrefersTheMostReachableAddress(t *testing.T) {
+	var addrs []multiaddr.Multiaddr // ordered from worst to best
 	for _, s := range []string{
 		"/ip4/127.0.0.1/tcp/4747", "/ip4/127.0.0.1/udp/4747/quic-v1", "/ip4/192.168.1.2/tcp/4747", "/ip4/192.168.1.2/udp/4747/quic-v1",
 		"/ip4/198.51.1.7/tcp/4747", "/ip4/198.51.1.7/udp/4747/quic-v1",
@@ -79,14 +79,14 @@ func TestMemberCount(t *testing.T) {
 	require.Equal(t, "0 alive", memberCount(api.MemberCount{}))
 }
 
-func TestAge(t *testing.T) {
+func TestAgeFormatsPastZeroAndFutureTimes(t *testing.T) {
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
 	require.Equal(t, none, age(time.Time{}, now))
 	require.Equal(t, "9s", age(now.Add(-9*time.Second), now)[:2])
 	require.Equal(t, "now", age(now.Add(time.Hour), now), "the writer's clock is ahead")
 }
 
-func TestNumbers(t *testing.T) {
+func TestNumberAndRateFormatting(t *testing.T) {
 	require.Equal(t, "4 294 967 296", group(1<<32))
 	require.Equal(t, "999", group(999))
 	require.Equal(t, "1 000", group(1000))
@@ -99,7 +99,7 @@ func TestNumbers(t *testing.T) {
 	require.Equal(t, none, share(0, 0))
 }
 
-func TestCount64(t *testing.T) {
+func TestCount64ParsesSuffixesAndPowers(t *testing.T) {
 	for in, want := range map[string]uint64{"1": 1, "4096": 4096, "64Ki": 64 << 10, "1Mi": 1 << 20, "1M": 1e6, "2^24": 1 << 24, "2Gi": 2 << 30, "17592186044415Mi": 17592186044415 << 20} {
 		var n count64
 		require.NoError(t, n.Set(in))
@@ -111,7 +111,7 @@ func TestCount64(t *testing.T) {
 	}
 }
 
-func TestEdits(t *testing.T) {
+func TestEditDistance(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		want int
@@ -142,7 +142,7 @@ func TestTablesLineUp(t *testing.T) {
 		"2 peers (1 direct, 1 relayed)\n", out.String())
 }
 
-func TestMembersOfOthersCannotSteerTheTerminal(t *testing.T) {
+func TestControlCharactersInMemberFieldsAreEscaped(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out}
 	m := api.Member{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C", Name: "\x1b[2J", Status: "alive", Tags: map[string]string{"zone": "\a"}, Agent: "\r", Version: "\x00"}
@@ -167,8 +167,8 @@ func TestAMemberThatSignedTwoHistoriesIsMarked(t *testing.T) {
 	require.Contains(t, out.String(), "conflicting states")
 }
 
-// The last line of work submit --wait --json is what programs read.
-func TestResultLine(t *testing.T) {
+// Programs parse the last line of work submit --wait --json.
+func TestJobResultAsJSON(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out, json: true, command: "work-watch"}
 	j := api.Job{JobSummary: api.JobSummary{ID: "ab12", State: api.JobDone, Done: 3, Total: 1 << 60}}
@@ -186,7 +186,7 @@ func TestResultLine(t *testing.T) {
 	require.Equal(t, 5, explain(a.finish(j), a).Exit)
 }
 
-func TestARunningJobIsShownWithTheRateOfAllWorkersAndWhatIsLeft(t *testing.T) {
+func TestRunningJobShowsNetworkRateAndRemainingTime(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out}
 	all, left := 3e6, 90.0
@@ -195,7 +195,7 @@ func TestARunningJobIsShownWithTheRateOfAllWorkersAndWhatIsLeft(t *testing.T) {
 	require.Contains(t, out.String(), "leased by 3 workers, "+rate(all)+", ETA "+span(90*time.Second)+"\n")
 }
 
-func TestAnswersKeepTheirExitCode(t *testing.T) {
+func TestAPIErrorsMapToExitCodes(t *testing.T) {
 	a := &app{}
 	require.Equal(t, 8, explain(&api.Error{Code: "version-conflict", Status: 412}, a).Exit)
 	require.Equal(t, 2, explain(&api.Error{Code: "of-a-newer-node", Status: 400}, a).Exit)
@@ -206,7 +206,7 @@ func TestAnswersKeepTheirExitCode(t *testing.T) {
 	require.Equal(t, 8, explain(&api.ListenError{Addr: "x", Detail: "y", InUse: true, Err: context.Canceled}, a).Exit)
 }
 
-func TestClocksThatAgreeHaveNoMinus(t *testing.T) {
+func TestClockOffsetNeverShowsNegativeZero(t *testing.T) {
 	for want, s := range map[string]float64{"+0s": -0.0004, "-1.2s": -1.2, "+12ms": 0.012} {
 		require.Equal(t, want, offset(&s))
 	}

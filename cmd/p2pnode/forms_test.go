@@ -167,7 +167,7 @@ func TestABlockHeaderIsReadInEveryForm(t *testing.T) {
 	}
 }
 
-func TestAClientsTokenFile(t *testing.T) {
+func TestClientTokenFileMustHoldOneLine(t *testing.T) {
 	read := func(text string) (string, error) {
 		path := filepath.Join(t.TempDir(), "token")
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))

@@ -104,6 +104,6 @@ func checkSchemas(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-func TestAddressForms(t *testing.T) {
+func TestMainAddressIsShownAsHostAndPort(t *testing.T) {
 	assert.Equal(t, "10.0.0.1:2", mainAddress([]string{"/ip4/10.0.0.9/tcp/1/p2p-circuit", "/ip4/10.0.0.1/tcp/2", "/ip4/11.0.0.1/tcp/1"}))
 }

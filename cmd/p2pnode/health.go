@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// Forms of the answer of health.
+// Output formats of the health command.
 const (
 	formatText   = "text"
 	formatNagios = "nagios"
@@ -57,7 +57,7 @@ The command can serve as the health check of a container image that has no curl:
 	return c
 }
 
-// checkup is what the node says of itself, and first that it answers.
+// checkup returns the node's health checks, preceded by a check that its API responds.
 func checkup(ctx context.Context, c *api.Client) (api.Health, error) {
 	began := time.Now()
 	if _, err := c.Livez(ctx); err != nil {
@@ -77,7 +77,7 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%d ms", max(1, d.Round(time.Millisecond).Milliseconds()))
 }
 
-// healthLine is a Health as --json writes it.
+// healthLine is the --json form of a Health.
 type healthLine struct {
 	Schema string `json:"schema"` // p2pnode.health/v1
 	api.Health
@@ -97,8 +97,8 @@ func (a *app) showHealth(h api.Health) error {
 	return nil
 }
 
-// showChecks writes a line for each check, and what to do about those that are not ok to stderr. With --quiet only those that
-// failed are written.
+// showChecks prints one line per check, and writes hints for those that are not ok to stderr. With --quiet it prints
+// only failed checks.
 func (a *app) showChecks(checks []api.Check) {
 	for _, c := range checks {
 		if a.quiet && c.Status != node.CheckFail {
@@ -127,7 +127,7 @@ const (
 	nagiosCritical = 2
 )
 
-// nagios asks the node and writes what a Nagios plugin does, also when no node answers.
+// nagios queries the node and reports the result as a Nagios plugin, even if no node responds.
 func (a *app) nagios(ctx context.Context) error {
 	var h api.Health
 	err := a.ask(ctx, func(ctx context.Context, node *api.Client) (err error) {
@@ -135,7 +135,7 @@ func (a *app) nagios(ctx context.Context) error {
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
-		return err // a signal
+		return err // interrupted by a signal
 	}
 	if err != nil {
 		var usage *node.Error
@@ -152,8 +152,8 @@ func (a *app) nagios(ctx context.Context) error {
 	return nil
 }
 
-// nagiosLine is a Health in one line: the word, what is not ok, and after a bar the measures as NAME=VALUE;WARN:;CRIT:, whose colons
-// say that less is worse.
+// nagiosLine formats h as one line: the status, the checks that are not ok and, after a "|", the performance data as
+// NAME=VALUE;WARN:;CRIT:. The colons mark the thresholds as lower bounds.
 func nagiosLine(h api.Health) (line string, code int) {
 	word, code := "OK", nagiosOK
 	switch h.Status {
@@ -163,7 +163,7 @@ func nagiosLine(h api.Health) (line string, code int) {
 		word, code = "CRITICAL", nagiosCritical
 	}
 	var why, measures []string
-	for _, status := range []string{node.CheckFail, node.CheckWarn} { // the worst first
+	for _, status := range []string{node.CheckFail, node.CheckWarn} { // failures before warnings
 		for _, c := range h.Checks {
 			if c.Status == status {
 				why = append(why, c.Name+": "+c.Detail)

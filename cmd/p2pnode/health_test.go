@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// checks are those of one answer, from well to not.
+// checks is a sample health response with ok, warning and failed checks.
 var checks = []api.Check{
 	{Name: "api", Status: "ok", Detail: "unix socket answers in 2 ms"},
 	{Name: "clock", Status: "warn", Detail: "+61.0 s against members' median (limit 60 s)", Hint: "turn on NTP"},
@@ -25,7 +25,7 @@ var checks = []api.Check{
 	}},
 }
 
-func TestHealthIsATableWithHintsBesideIt(t *testing.T) {
+func TestHealthPrintsTableAndHints(t *testing.T) {
 	var out, err bytes.Buffer
 	a := &app{out: &out, err: &err}
 	h := api.Health{Status: api.Worst(checks), Checks: checks}
@@ -61,7 +61,7 @@ func TestNagiosGetsOneLineAndItsOwnExitCodes(t *testing.T) {
 	}
 }
 
-func TestProblemsStandInOneLineWithTheirHints(t *testing.T) {
+func TestShortProblemsShareALineWithTheirHints(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out}
 	long := "this one is so long that its hint would stand beyond the right edge of a terminal"
@@ -77,7 +77,7 @@ func TestProblemsStandInOneLineWithTheirHints(t *testing.T) {
 		"  error "+long+"\n        do this\n", out.String())
 }
 
-func TestMembersTableShowsGenerationReachAndWhoseClockIsOff(t *testing.T) {
+func TestMembersTableShowsGenerationReachabilityAndClockSkew(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out}
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
@@ -100,13 +100,13 @@ func TestMembersTableShowsGenerationReachAndWhoseClockIsOff(t *testing.T) {
 		"2 members: 1 alive, 1 suspect  (* this node)\n", out.String())
 }
 
-func TestSparklineIsFullAtSuspicionOrAbove(t *testing.T) {
+func TestSparklineScalesToSuspicionThresholdOrMaximum(t *testing.T) {
 	require.Equal(t, "▁▁▄█", sparkline([]float64{0, 0.3, 4, 8}))
 	require.Equal(t, "▁▁▂█", sparkline([]float64{-1, 0.3, 4, 24}))
 	require.Equal(t, "▁", sparkline([]float64{0.4}))
 }
 
-// The watch tells of who has the tag when something changes, or had it when last seen.
+// The watch reports a member that has the tag at the time of the change, or had it when it was last seen.
 func TestWatchOfMembersWithATagNamesAccusersAndTimeout(t *testing.T) {
 	members := []api.Member{{ID: "12D3KooWtagged", Name: "n2", Status: "suspect", Tags: map[string]string{"zone": "eu"}}, {ID: "12D3KooWother", Name: "n3", Status: "alive"}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

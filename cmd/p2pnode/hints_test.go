@@ -31,7 +31,7 @@ func TestTestnetCommandLineNamesTheTestnet(t *testing.T) {
 	assert.Equal(t, "p2pnode testnet resume n2", (&app{node: "default/n2"}).testnetCommandLine("resume"))
 }
 
-func TestMissingRouteIsBlamedOnTheVersion(t *testing.T) {
+func TestMissingRouteErrorSuggestsAnOlderNode(t *testing.T) {
 	released := &api.Error{Status: 404, Code: node.CodeNotFound, Detail: "the API has no path /v1/locks", Hint: "see /openapi.json"}
 	e := answerError(released)
 	assert.Contains(t, e.Hint, "older version")

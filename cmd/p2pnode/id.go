@@ -24,7 +24,7 @@ func (a *app) idCommand() *cobra.Command {
 With --addrs, show the addresses of a running node that other nodes can pass to --bootstrap.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			// What answers at an API is asked there; its files may be elsewhere.
+			// If the user named an API, query it: that node's files may not be on this machine.
 			if addrs || a.namedAPI() != "" {
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 					info, err := node.Node(ctx)

@@ -81,7 +81,7 @@ type initOptions struct {
 }
 
 func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
-	// Nobody may use the identity while it moves.
+	// Lock the directory so that no node uses the identity while it is being moved.
 	release, err := node.LockDir(paths.Data, node.LockInfo{PID: os.Getpid(), Started: time.Now()})
 	if err != nil {
 		return err
@@ -150,14 +150,14 @@ func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 	})
 }
 
-// newHome is what init did, as --json writes it.
+// newHome is the --json output of init.
 type newHome struct {
 	ID           string   `json:"id"`
 	Config       string   `json:"config"`
 	Identity     string   `json:"identity"`
-	MadeConfig   bool     `json:"made_config"` // false: it was there and was kept
+	MadeConfig   bool     `json:"made_config"` // false if an existing file was kept
 	MadeIdentity bool     `json:"made_identity"`
-	Moved        []string `json:"moved"` // new names of what was moved aside
+	Moved        []string `json:"moved"` // new names of the files that were moved aside
 }
 
 func (a *app) showHome(next string, h newHome) error {
@@ -178,7 +178,7 @@ func (a *app) showHome(next string, h newHome) error {
 	return nil
 }
 
-// undo removes the files that init has made, and gives those their names again that moveAside has moved.
+// undo removes the files that init has created, and restores those that moveAside has renamed.
 func (a *app) undo(made, moved []string) {
 	var left error
 	for _, file := range made {
@@ -194,7 +194,7 @@ func (a *app) undo(made, moved []string) {
 
 const backupMark = ".bak-"
 
-// moveAside renames a file to FILE.bak-TIME and returns the new name; nothing when there is no file.
+// moveAside renames a file to FILE.bak-TIME and returns the new name, or nil if the file does not exist.
 func moveAside(file string, now time.Time) ([]string, error) {
 	backup := file + backupMark + now.UTC().Format("20060102T150405Z")
 	if _, err := os.Lstat(backup); err == nil {
@@ -209,7 +209,7 @@ func moveAside(file string, now time.Time) ([]string, error) {
 	return []string{backup}, nil
 }
 
-// writeNew writes a file that is not there yet, as a whole or not at all. It reports whether it did.
+// writeNew atomically creates file unless it exists, and reports whether it did.
 func writeNew(file, text string) (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot write the configuration: %v", err), "choose another directory with --home")

@@ -15,21 +15,21 @@ import (
 
 func main() { os.Exit(execute(os.Args[1:])) }
 
-// execute runs one command line and returns its exit code. The first SIGINT, SIGTERM or SIGHUP ends the command's context, with
-// a *signalError as its cause; a second SIGINT or SIGTERM ends the process at once.
+// execute runs one command line and returns its exit code. The first SIGINT, SIGTERM or SIGHUP cancels the command's
+// context with a *signalError as the cause. A second SIGINT or SIGTERM exits immediately.
 func execute(args []string) int {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // keep ignoring it under nohup
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	go func() {
 		first := (<-signals).(syscall.Signal)
 		cancel(&signalError{first})
 		second := <-signals
-		for second == syscall.SIGHUP { // a terminal that is closed sends it, and so does its shell
+		for second == syscall.SIGHUP { // closing a terminal sends SIGHUP twice: the shell forwards it too
 			second = <-signals
 		}
 		os.Exit(signalExit(second.(syscall.Signal)))
@@ -39,7 +39,8 @@ func execute(args []string) int {
 	root := a.rootCommand()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
-	// A reader that goes away, as head does, ends a command by SIGPIPE before this; a node needs none.
+	// Fail if writing to stdout failed, except for run, whose output is optional. A closed pipe, as with head, has
+	// already ended the other commands with SIGPIPE.
 	if lost := a.lost.Load(); err == nil && lost != nil && cmd.Name() != "run" {
 		err = *lost
 	}
@@ -49,10 +50,10 @@ func execute(args []string) int {
 	return a.fail(ctx, cmd, args, err)
 }
 
-// signalError is the cause of a context that a signal ended.
+// signalError is the cause of a context that was cancelled by a signal.
 type signalError struct{ signal syscall.Signal }
 
 func (e *signalError) Error() string { return fmt.Sprintf("interrupted by signal: %v", e.signal) }
 
-// signalExit is the exit code that shells use for a signal: 130 for SIGINT, 143 for SIGTERM, 129 for SIGHUP.
+// signalExit returns the exit code that shells use for a signal: 130 for SIGINT, 143 for SIGTERM, 129 for SIGHUP.
 func signalExit(s syscall.Signal) int { return 128 + int(s) }

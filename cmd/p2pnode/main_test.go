@@ -44,7 +44,7 @@ func timeout() {
 	}
 }
 
-// TestScripts runs testdata/*.txtar: the command as a person meets it, each script with homes of its own.
+// TestScripts runs testdata/*.txtar, which use the command as a user does. Each script has its own home directories.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:         "testdata",
@@ -56,7 +56,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // or each command sleeps for a second under -race
 			env.Values[scriptTest{}] = env.T()
 			porttest.ReserveForTestnets(env.T().(testing.TB), testnets)
-			env.Defer(func() { // a script that failed half-way leaves no process
+			env.Defer(func() { // stop the processes that a failed script has left running
 				if _, _, err := testnet.Down(context.Background(), testnet.Options{Dir: testnets}); err != nil {
 					t.Error(err)
 				}
@@ -67,13 +67,13 @@ func TestScripts(t *testing.T) {
 			if name != "hangup" {
 				return false, fmt.Errorf("no condition %q", name)
 			}
-			return !signal.Ignored(syscall.SIGHUP), nil // it is under nohup, for whatever that starts
+			return !signal.Ignored(syscall.SIGHUP), nil // under nohup, child processes ignore SIGHUP too
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"exits": exits, "capture": capture, "port": port, "schemas": checkSchemas},
 	})
 }
 
-// exits CODE PROGRAM ARG... wants the program to end with that exit code.
+// exits implements the script command "exits CODE PROGRAM ARG...", which fails unless the program exits with CODE.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE PROGRAM ARG...")
@@ -93,8 +93,8 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// capture NAME REGEXP sets an environment variable to what the first group of the expression matched in the last
-// command's output.
+// capture implements the script command "capture NAME REGEXP", which sets an environment variable to the first submatch
+// in the last command's output.
 func capture(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: capture NAME REGEXP")

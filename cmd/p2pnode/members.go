@@ -230,7 +230,8 @@ func countMembers(members []api.Member) (n api.MemberCount) {
 	return n
 }
 
-// generation says which life of a member this is: since when by its own clock, or else by the end of its number.
+// generation formats a member's generation as its age by the member's own clock or, if that is unknown, as the last
+// digits of its number.
 func generation(m api.Member, now time.Time) string {
 	if began := age(m.Began.Time, now); began != none {
 		return began
@@ -239,7 +240,7 @@ func generation(m api.Member, now time.Time) string {
 	return digits[max(0, len(digits)-6):]
 }
 
-// clock is the difference of a member's clock, marked when it is one to warn of.
+// clock formats a member's clock offset, and appends "!" if the clock is skewed.
 func clock(m api.Member) string {
 	if m.ClockSkewed {
 		return offset(m.ClockOffset) + "!"
@@ -247,7 +248,7 @@ func clock(m api.Member) string {
 	return offset(m.ClockOffset)
 }
 
-// agreement says whether a member holds the same state, as far as its beats tell.
+// agreement returns the table cell that shows whether a member has the same state, judging by its beats.
 func agreement(m api.Member) string {
 	switch {
 	case m.Self || m.Neighbour && m.Agrees:
@@ -335,10 +336,10 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 	return nil
 }
 
-// usualPhi is what fills a sparkline: the phi from which members are suspect by default.
+// usualPhi is the default suspicion threshold, and the smallest full-scale value of a sparkline.
 const usualPhi = 8
 
-// sparkline draws numbers from 0 up, one character each; the highest is usualPhi, or the largest of them.
+// sparkline draws one bar per number. The scale runs from 0 to usualPhi, or to the largest number if that is greater.
 func sparkline(numbers []float64) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	top := max(usualPhi, slices.Max(numbers))
@@ -349,7 +350,7 @@ func sparkline(numbers []float64) string {
 	return b.String()
 }
 
-// ids are shortened peer ids.
+// ids abbreviates peer IDs and joins them with spaces.
 func (a *app) ids(ids []string) string {
 	short := make([]string, len(ids))
 	for i, id := range ids {
@@ -358,7 +359,7 @@ func (a *app) ids(ids []string) string {
 	return strings.Join(short, " ")
 }
 
-// grounds says who accuses, and how long the accused has; or who has refuted that.
+// grounds formats a member's accusers and suspicion timeout, or else the peer that delivered the refutation.
 func (a *app) grounds(accusers []string, timeout float64, refuter string) string {
 	switch {
 	case len(accusers) > 0:
@@ -370,8 +371,8 @@ func (a *app) grounds(accusers []string, timeout float64, refuter string) string
 	}
 }
 
-// watchMembers lists the members and then tells every change. What changes in the moment between the two is told by
-// neither: the API's stream begins with the present.
+// watchMembers lists the members and then prints every change. It misses changes between the listing and the start of
+// the stream, because the API does not replay them.
 func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberFilter, full bool) error {
 	tagged := tagged{filter.tags, map[string]bool{}}
 	if !a.json {
@@ -408,7 +409,8 @@ type tagged struct {
 	seen map[string]bool
 }
 
-// has asks the node, since a tag may have come or gone with what has changed.
+// has reports whether the member matches the tag filter. It queries the node, because the member's tags may have
+// changed too.
 func (s *tagged) has(ctx context.Context, node *api.Client, id string) (bool, error) {
 	if len(s.tags) == 0 {
 		return true, nil
@@ -423,7 +425,7 @@ func (s *tagged) has(ctx context.Context, node *api.Client, id string) (bool, er
 	return s.seen[id], nil
 }
 
-// transition is one line for a change of a member's status.
+// transition formats a change of a member's status as one line.
 func (a *app) transition(at time.Time, name, id, from, to string, phi float64, reason string) string {
 	what := a.status(to)
 	if from == "" {

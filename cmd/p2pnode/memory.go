@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// besideState is what a process may take beside the state of all members before Go's collector works harder, in bytes. Measured:
-	// 11 MiB idle, 35 under attack.
+	// besideState is the memory, in bytes, that the process may use in addition to the replicated state before the
+	// garbage collector runs more often. Measured: 11 MiB when idle, 35 MiB under attack.
 	besideState = 48 << 20
 
 	// raftLog is added for a node that may be a voter, in bytes: its log of up to 72 MiB with its indexes, and room for the heap to grow.
@@ -52,7 +52,8 @@ const (
 // collector adapts Go's garbage collector to the node. The zero value is ready for use.
 type collector struct{ busy atomic.Bool }
 
-// boundMemory has the collector keep the process near what its state may take. GOMEMLIMIT and GOGC, when they are set, count instead.
+// boundMemory sets a soft memory limit derived from the state's memory budget. GOMEMLIMIT and GOGC take precedence if
+// they are set.
 func (c *collector) boundMemory(cfg *node.Config) {
 	c.followHeap()
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
@@ -119,8 +120,8 @@ func growthFor(live, allocated uint64, busy bool) int {
 	return max(growth, int(100*headroom/max(live, leastHeap)))
 }
 
-// returnMemory returns garbage and free pages to the system until ctx ends. By itself Go keeps as much as is in use, and more after a
-// flood.
+// returnMemory periodically returns unused memory to the operating system until ctx is done. Otherwise the Go runtime
+// would retain as much as is in use, and more after a flood.
 func returnMemory(ctx context.Context) {
 	every := time.NewTicker(returnEvery)
 	defer every.Stop()

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-func TestGrowthLeavesHeadroomOnlyToSmallHeaps(t *testing.T) {
+func TestGCTargetLeavesHeadroomOnlyForSmallHeaps(t *testing.T) {
 	for live, percent := range map[uint64]int{0: 600, 8 << 20: 300, 24 << 20: 100, 48 << 20: 50, 4 << 30: 50} {
 		require.Equal(t, percent, growthFor(live, live+startAllocations, false), "%d live bytes", live)
 	}
@@ -32,7 +32,7 @@ func TestAStartingProcessGetsHeadroomOnlyIfItIsBusy(t *testing.T) {
 	}
 }
 
-func TestGrowthFallsOnceTheHeapIsLarge(t *testing.T) {
+func TestGCPercentFallsOnceTheHeapIsLarge(t *testing.T) {
 	runtime.KeepAlive(make([]byte, startAllocations))
 	runtime.GC()
 	new(collector).followHeap()

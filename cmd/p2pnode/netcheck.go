@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// netcheckLimit allows for a peer that is connected first, and for dials both ways.
+// netcheckLimit is the timeout of netcheck. It leaves time to connect to a peer and then dial in both directions.
 const netcheckLimit = time.Minute
 
 func (a *app) netcheckCommand() *cobra.Command {
@@ -59,7 +59,7 @@ The exit code is 5 if no peer can connect to the node, even through a relay. 'p2
 	return c
 }
 
-// hostFlags are the flags of run that are settings of a host. --api is not: here it says where a node answers.
+// hostFlags returns the configuration flags of run, except --api, which for netcheck selects the node to query.
 func hostFlags() *pflag.FlagSet {
 	all, hosts := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(all)
@@ -71,7 +71,8 @@ func hostFlags() *pflag.FlagSet {
 	return hosts
 }
 
-// netcheck asks the running node, or looks by itself.
+// netcheck asks the running node for a check. If no node is running, or configuration flags were given, it uses a
+// temporary host.
 func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about string) (node.Netcheck, error) {
 	if !changed(c) {
 		client, err := a.client()
@@ -112,7 +113,7 @@ func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about stri
 	return found, err
 }
 
-// changed says whether a flag was given that is a setting.
+// changed reports whether any configuration flag was given.
 func changed(c *cobra.Command) bool {
 	given := c.Flags().Changed("config")
 	hostFlags().VisitAll(func(f *pflag.Flag) { given = given || c.Flags().Changed(f.Name) })
@@ -186,7 +187,7 @@ func (a *app) showFindings(c node.Netcheck) {
 	}
 }
 
-// showDials writes what came of dialling peers and, for one peer, of its dialling back.
+// showDials prints the results of dialling peers and, for a single peer, of its dial-backs.
 func (a *app) showDials(c node.Netcheck) {
 	show := func(name string, dials []node.Dial) {
 		for _, d := range dials {

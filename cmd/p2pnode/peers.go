@@ -64,7 +64,7 @@ in which case all of its known addresses are tried. If the connection fails, the
 	}
 }
 
-// connectTimeout allows for a node that tries all addresses of a peer.
+// connectTimeout leaves the node time to try all addresses of a peer.
 const connectTimeout = 20 * time.Second
 
 func (a *app) peersDisconnectCommand() *cobra.Command {
@@ -143,7 +143,7 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 	return nil
 }
 
-// id is a peer id for a table.
+// id formats a peer ID for a table, abbreviated unless full is set.
 func (a *app) id(id string, full bool) string {
 	if full {
 		return plain(id)
@@ -151,7 +151,7 @@ func (a *app) id(id string, full bool) string {
 	return shortID(id)
 }
 
-// count is a number of things with their name, whose plural takes an s.
+// count formats n followed by thing, with an "s" appended unless n is 1.
 func count(n int, thing string) string {
 	if n == 1 {
 		return "1 " + thing
@@ -159,7 +159,7 @@ func count(n int, thing string) string {
 	return fmt.Sprintf("%d %ss", n, thing)
 }
 
-// orEmpty makes a nil slice an empty one, which is [] in JSON, not null.
+// orEmpty replaces a nil slice by an empty one, so that it is encoded in JSON as [] rather than null.
 func orEmpty[T any](s []T) []T {
 	if s == nil {
 		return []T{}

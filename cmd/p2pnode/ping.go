@@ -58,7 +58,7 @@ func (a *app) ping(ctx context.Context, c *api.Client, who string, times int) er
 		return err
 	}
 	if err := ctx.Err(); sent == 0 && err != nil {
-		return err // Ctrl-C came while the node still connected to the peer
+		return err // interrupted while the node was still connecting to the peer
 	}
 	if answered == 0 {
 		return node.NewError(node.CodeTimeout, nil, fmt.Sprintf("no answer to %s", count(sent, "ping")), a.next("netcheck", "--peer", who))
@@ -69,7 +69,7 @@ func (a *app) ping(ctx context.Context, c *api.Client, who string, times int) er
 	return nil
 }
 
-// showPong writes what became of one ping; last is the one before.
+// showPong prints the result of one ping. last is the previous result.
 func (a *app) showPong(p, last api.Pong) error {
 	switch {
 	case a.json:
@@ -87,7 +87,7 @@ func (a *app) showPong(p, last api.Pong) error {
 	return nil
 }
 
-// called is a peer by its name, if it has one, and its id.
+// called formats a peer's name, if it has one, and its abbreviated ID.
 func called(name, id string) string {
 	if name == "" {
 		return shortID(id)
@@ -95,7 +95,7 @@ func called(name, id string) string {
 	return fmt.Sprintf("%s (%s)", cell(name, 20), shortID(id))
 }
 
-// way is which way a connection goes: its relay, or its transport and the address at its other end.
+// way describes the route of a connection: its relay, or its transport and remote address.
 func way(path, transport, addr string) string {
 	m, err := multiaddr.NewMultiaddr(addr)
 	if err != nil {
@@ -111,7 +111,7 @@ func way(path, transport, addr string) string {
 	return fmt.Sprintf("via %s %s", plain(transport), plain(addr))
 }
 
-// short is a round trip for people: 300µs, 11ms, 1.2s.
+// short formats a round-trip time: 300µs, 11ms, 1.2s.
 func short(d time.Duration) string {
 	if d < time.Millisecond {
 		return d.Round(10 * time.Microsecond).String()

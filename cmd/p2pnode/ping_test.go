@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
-func TestPingThatEndsWhileTheNodeConnects(t *testing.T) {
+func TestPingCancelledWhileConnectingReturnsContextError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	socket := filepath.Join(sockettest.Dir(t), "api.sock")
 	l, err := net.Listen("unix", socket)

@@ -70,7 +70,7 @@ var roleTexts = map[string]string{
 	"member": "member: it shares its keys, name and addresses with the other members",
 }
 
-// startedLine is what a node is, as --json writes it.
+// startedLine is the --json line that describes a node at startup.
 type startedLine struct {
 	Type        string   `json:"type"` // started
 	ID          string   `json:"id"`
@@ -79,7 +79,7 @@ type startedLine struct {
 	Profile     string   `json:"profile"`
 	Topics      []string `json:"topics"`
 	Listen      []string `json:"listen"`
-	Addrs       []string `json:"addrs"` // for others to join through
+	Addrs       []string `json:"addrs"` // addresses that other nodes can bootstrap from
 	Home        string   `json:"home"`
 	NewIdentity bool     `json:"new_identity"`
 	API         string   `json:"api"`
@@ -98,7 +98,7 @@ func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
 		listen = append(listen, m.String())
 	}
 	if a.json {
-		_ = a.writeJSON(startedLine{ // a reader that went away does not stop a node
+		_ = a.writeJSON(startedLine{ // a write error must not stop the node
 			Type: "started", ID: info.ID.String(), Name: info.Name, Network: info.Network, Profile: info.Profile,
 			Topics: info.Topics, Listen: listen, Addrs: addrs, Home: info.Home, NewIdentity: info.NewKey, API: cfg.API.Listen,
 			DNS: cfg.DNS.Listen, Consul: cfg.Consul.Listen, Role: role,
@@ -135,8 +135,9 @@ func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
 	}
 }
 
-// shareable is the address to give to others: one of the Internet before one of a site, that before loopback; then QUIC before TCP. An
-// IPv6 address of the Internet counts as one of a site: at home a router seldom lets anybody in to it.
+// shareable returns the best address to give to other nodes. It prefers public to private to loopback addresses, and
+// then QUIC to TCP. A public IPv6 address ranks as private, because home gateways usually block inbound connections to
+// it.
 func shareable(addrs []multiaddr.Multiaddr) multiaddr.Multiaddr { return shareableOver("", addrs) }
 
 // shareableOver is shareable for one browser transport, or for the transports of nodes if transport is "".
@@ -164,14 +165,15 @@ func shareableOver(transport string, addrs []multiaddr.Multiaddr) multiaddr.Mult
 	return best
 }
 
-// readyLine says that a node takes part, as --json writes it, and again when it has joined its network only after that.
+// readyLine is the --json line that reports that a node is ready. It is written again if the node joins its network
+// only later.
 type readyLine struct {
 	Type      string  `json:"type"` // ready or joined
 	Bootstrap int     `json:"bootstrap_connected"`
 	Wanted    int     `json:"bootstrap_wanted"`
 	Members   int     `json:"members"`
 	Seconds   float64 `json:"seconds"` // since the start
-	Joined    bool    `json:"joined"`  // it has synced with a peer; the first of a network has not
+	Joined    bool    `json:"joined"`  // whether it has synced with a peer; false for the first node of a network
 
 	Problem string `json:"problem,omitempty"` // the code of the problem that keeps it from joining
 }
@@ -247,7 +249,8 @@ func (a *app) showLateJoin(ctx context.Context, n *node.Node, began time.Time, w
 	}
 }
 
-// showJoined says nothing of the first node of a network, which others join.
+// showJoined reports that the node has joined its network. It prints nothing for the first node, which has no bootstrap
+// peers.
 func (a *app) showJoined(s node.Status, began time.Time) {
 	switch {
 	case s.Bootstrap.Wanted == 0:
@@ -259,7 +262,7 @@ func (a *app) showJoined(s node.Status, began time.Time) {
 	}
 }
 
-// hindrance is the problem that keeps a node from its network, if one does.
+// hindrance returns the first problem that prevents the node from joining its network, if there is one.
 func hindrance(problems []node.Problem) (why node.Problem, hindered bool) {
 	for _, p := range problems {
 		if hinders(p.Code) {
@@ -274,7 +277,7 @@ func hinders(code string) bool {
 	return slices.Contains([]string{node.CodeNotAdmitted, node.CodeForgotten, node.CodeWrongNetwork, node.CodeBootstrapUnreachable}, code)
 }
 
-// memberLine is a change of a member's status, as --json writes it.
+// memberLine is the --json form of a change of a member's status.
 type memberLine struct {
 	Type   string    `json:"type"` // member
 	ID     string    `json:"id"`
@@ -285,9 +288,9 @@ type memberLine struct {
 	Reason string    `json:"reason"`
 	At     time.Time `json:"at"`
 
-	Accusers []string `json:"accusers"` // at a suspicion or death: whose accusations stand
+	Accusers []string `json:"accusers"` // on suspicion or death: the peers with unrefuted accusations
 	Timeout  float64  `json:"timeout_seconds"`
-	Refuter  string   `json:"refuter"` // at the end of one: who brought the larger proof of life
+	Refuter  string   `json:"refuter"` // on refutation: the peer that delivered the newer proof of life
 }
 
 func (a *app) showTransitions(ctx context.Context, n *node.Node) {
@@ -295,7 +298,7 @@ func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 	var lines logging.Limiter
 	for t, err := range n.Replica().WatchMembers(ctx) {
 		if err != nil {
-			return // the node ends, or says why in its log
+			return // the node is stopping, or has logged the reason
 		}
 		switch {
 		case a.quiet || t.ID == self:
@@ -327,7 +330,8 @@ func logTransitions(ctx context.Context, n *node.Node, log *slog.Logger) {
 	}
 }
 
-// showTransition tells of a member, unless too many came to the same: anybody can make an open network's members.
+// showTransition prints a change of a member's status. It is rate-limited per new status, because anyone can create
+// members in an open network.
 func (a *app) showTransition(t replica.Transition, lines *logging.Limiter) {
 	ok, leftOut := lines.Allow(t.To, t.At)
 	if leftOut > 0 {

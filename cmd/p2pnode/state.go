@@ -24,8 +24,8 @@ func (a *app) stateCommand() *cobra.Command {
 	return c
 }
 
-// checkTilde looks for a key whose ~/ the shell has replaced because it was not in quotes. Such a key is nobody's own: it is not
-// set. It can be read and deleted, since it may be there.
+// checkTilde detects a key whose unquoted ~/ was expanded by the shell, which turns an owned key into a shared one.
+// Setting such a key is an error. Other commands only warn, because the key may already exist.
 func (a *app) checkTilde(c *cobra.Command, args []string) error {
 	takesKey := strings.Contains(c.Use, "KEY") || strings.Contains(c.Use, "PREFIX")
 	home := os.Getenv("HOME")
@@ -52,16 +52,18 @@ func (a *app) topicFlag(f *pflag.FlagSet) {
 	f.Var((*nonEmpty)(&a.topic), "topic", "state topic (default: the node's first topic)")
 }
 
-// names knows what people call the members. It is a courtesy: without an answer, or for a stranger, there is the id.
+// names caches the members' names for display. If the node does not respond, or a peer is not a member, its ID is shown
+// instead.
 type names struct {
 	node *api.Client
 	byID map[string]string
 }
 
-// of is a peer's name for a table, or its shortened id. A peer not seen before makes it ask the node again.
+// of returns a peer's name for a table, or its abbreviated ID. It queries the node again for a peer that it has not
+// seen before.
 func (n *names) of(ctx context.Context, id string) string {
 	if _, known := n.byID[id]; !known {
-		if n.byID == nil || len(n.byID) > 2*wire.MaxOwners { // names of forgotten members are kept, but not without bound
+		if n.byID == nil || len(n.byID) > 2*wire.MaxOwners { // bound the cache, which keeps the names of forgotten members
 			n.byID = map[string]string{}
 		}
 		n.byID[id] = ""
@@ -93,7 +95,7 @@ func ifVersion(f *pflag.FlagSet, version uint64, absent bool) (*uint64, error) {
 	}
 }
 
-// reach says how far a write has come.
+// reach describes how many peers a write was sent to or confirmed by.
 func reach(w api.Written) string {
 	if w.Wait == nil && w.PeersSent == 0 {
 		return "sent to 0 peers; peers get it when they sync"

@@ -91,7 +91,7 @@ func (n *lineCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// replaceFile puts what write writes in the place of the file at path, whole or not at all.
+// replaceFile atomically replaces the file at path with the output of write.
 func replaceFile(path string, write func(io.Writer) error) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return writeTo(path, write) // a device or a pipe
@@ -107,7 +107,7 @@ func writeTo(path string, write func(io.Writer) error) error {
 	return fileError(path, errors.Join(write(f), f.Close()))
 }
 
-// fileError says what is wrong with a file that was to be written; other errors come back as they are.
+// fileError converts a file system error on path to a user-facing error. It returns other errors unchanged.
 func fileError(path string, err error) error {
 	var where *fs.PathError
 	switch {
@@ -119,7 +119,7 @@ func fileError(path string, err error) error {
 	return err
 }
 
-// verifyExport checks every line of an export and tells those that do not hold.
+// verifyExport verifies every line of an export and reports those that fail.
 func (a *app) verifyExport(ctx context.Context, in io.Reader, name, network string) error {
 	r, err := api.NewExportReader(in)
 	if bad := (*api.LineError)(nil); errors.As(err, &bad) {
@@ -154,16 +154,16 @@ func (a *app) verifyExport(ctx context.Context, in io.Reader, name, network stri
 	return ctx.Err()
 }
 
-// exportSummary is what was found in an export, as --json writes it.
+// exportSummary is the --json summary of a verified export.
 type exportSummary struct {
 	Schema  string         `json:"schema"`
 	Network string         `json:"network"`
-	Topics  map[string]int `json:"topics"` // lines that hold
-	Owners  int            `json:"owners"` // lines that hold, of all topics
+	Topics  map[string]int `json:"topics"` // verified lines per topic
+	Owners  int            `json:"owners"` // verified lines in all topics
 	Bad     int            `json:"bad"`
 }
 
-// badLine is a line that does not hold, as --json writes it.
+// badLine is the --json report of a line that failed verification.
 type badLine struct {
 	Type   string `json:"type"` // bad
 	Line   int    `json:"line"`

@@ -183,7 +183,7 @@ func perTopic(topics map[string]int) string {
 	return strings.Join(all, ", ")
 }
 
-// plural is n with the words for one or for many.
+// plural formats n followed by the singular or plural noun.
 func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -16,7 +16,7 @@ func (a *app) stateInfoCommand() *cobra.Command {
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-				if a.topic != "" { // that there is such a topic
+				if a.topic != "" { // check that the topic exists
 					if _, err := node.Digest(ctx); err != nil {
 						return err
 					}

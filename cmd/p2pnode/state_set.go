@@ -15,7 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// maxInput bounds what is read as a value, in bytes: enough to tell by how much a file is too large.
+// maxInput is the most bytes read for a value. It exceeds the value limit, so that an error can say by how much a file
+// is too large.
 const maxInput = 16 << 20
 
 func (a *app) stateSetCommand() *cobra.Command {
@@ -92,7 +93,7 @@ func (a *app) warnIfTakenLiterally(c *cobra.Command, args []string) {
 	}
 }
 
-// checkWait wants a number above zero, or all.
+// checkWait checks that --wait is a positive number or "all".
 func checkWait(s string) error {
 	if s == "" || s == "all" {
 		return nil
@@ -124,8 +125,8 @@ func (a *app) readInput(ctx context.Context, arg, file, what string, limit int, 
 	return nil, node.NewError(node.CodeValueTooLarge, nil, fmt.Sprintf("%s is %s, the limit is %s", what, has, size(limit)), hint)
 }
 
-// write bounds a write by --timeout. With --wait the node itself gives up in time, so that its answer can tell how far
-// the write has come.
+// write calls f with --timeout as its limit. With --wait the node times out first, so that its response can report how
+// many members confirmed the write.
 func (a *app) write(ctx context.Context, o api.WriteOptions, f func(context.Context, *api.Client, api.WriteOptions) error) error {
 	limit := requestTimeout
 	if a.timeout.set {
@@ -165,7 +166,7 @@ func (a *app) warnOf(p *api.Problem) {
 	}
 }
 
-// quoted is text in quotes, or what the bytes are; cut to width.
+// quoted returns the value's text in quotes, truncated to width, or "(binary)".
 func quoted(v api.Value, width int) string {
 	if v.Text == nil {
 		return "(binary)"

@@ -80,10 +80,11 @@ The exit code is 5 if verification fails or a requirement is not met, and 2 if t
 	return c
 }
 
-// origin is what a proof is required to be of; "" is anything.
+// origin is the owner, network and topic that a proof must match. An empty field matches anything.
 type origin struct{ owner, network, topic string }
 
-// check refuses a requirement that no proof could meet. That an empty one is given is most likely an empty variable.
+// check rejects flag values that no proof could match. That includes an empty value, which most likely comes from an
+// unset variable.
 func (o *origin) check(f *pflag.FlagSet) error {
 	if f.Changed("owner") {
 		id, err := peer.Decode(o.owner)
@@ -108,7 +109,7 @@ func (o *origin) check(f *pflag.FlagSet) error {
 	return nil
 }
 
-// compare says in what v, which holds, is not what was asked for.
+// compare returns an error that lists the fields in which the verified proof v differs from o.
 func (o *origin) compare(v api.Verified) error {
 	var others []string
 	for _, c := range []struct{ what, want, have string }{
@@ -124,7 +125,7 @@ func (o *origin) compare(v api.Verified) error {
 	return node.NewError(node.CodeNotVerified, nil, "the proof is valid, but it is "+strings.Join(others, "; "), "")
 }
 
-// readProof reads a proof from in, which people know as name.
+// readProof reads a proof from in. name identifies the input in errors.
 func readProof(in io.Reader, name string) (api.Proof, error) {
 	text, err := io.ReadAll(io.LimitReader(in, api.MaxProof+1))
 	if err != nil {

@@ -116,7 +116,7 @@ var endingNotes = map[string]string{
 	string(replica.CauseWithdrawn): "(withdrawn)",
 }
 
-// eventLine is one change as --json writes it.
+// eventLine is the --json form of one change.
 type eventLine struct {
 	Type   string      `json:"type"`
 	ID     *api.Uint64 `json:"id,omitempty"`

@@ -50,7 +50,7 @@ func TestEventsAreShownInOneLineEach(t *testing.T) {
 	}
 }
 
-func TestKeyThatNoVariableHoldsDoesNotEndAWatch(t *testing.T) {
+func TestKeyWithNULByteDoesNotEndAWatch(t *testing.T) {
 	var out, said bytes.Buffer
 	a := &app{out: &out, err: &said}
 	e := api.Event{Kind: api.EventPut, Change: api.Change{Value: api.Value{Key: "a\x00b"}}}

@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// statusPause is the time between two looks of status --watch.
+// statusPause is the refresh interval of status --watch.
 const statusPause = 2 * time.Second
 
 func (a *app) statusCommand() *cobra.Command {
@@ -54,7 +54,7 @@ func (a *app) statusCommand() *cobra.Command {
 	return a.reconnectFlag(c)
 }
 
-// repeat calls show again and again until the context ends. On a terminal each look replaces the last.
+// repeat calls show periodically until ctx is done. On a terminal it clears the screen before each call.
 func (a *app) repeat(ctx context.Context, pause time.Duration, show func() error) error {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
@@ -168,10 +168,11 @@ func subscriberAddrs(addrs []string) (best []multiaddr.Multiaddr) {
 	return slices.DeleteFunc(best, func(addr multiaddr.Multiaddr) bool { return addr == nil })
 }
 
-// problemWidth is how wide a problem may be for its hint to stand beside it, so that most terminals show both.
+// problemWidth is the maximum width of a problem whose hint is printed on the same line, so that both fit in most
+// terminals.
 const problemWidth = 72
 
-// showProblems writes each problem with its hint beside it, hints in one column, or below it when it is too long for that.
+// showProblems prints each problem with its hint in an aligned column, or on the next line if the problem is too long.
 func (a *app) showProblems(problems []api.Problem) error {
 	width := 0
 	for _, p := range problems {
@@ -193,7 +194,7 @@ func (a *app) showProblems(problems []api.Problem) error {
 	return nil
 }
 
-// trust says how many of the living members' configurations name which authority.
+// trust formats, for each authority, how many live members have it in their configuration.
 func trust(all []api.Trust, alive int) string {
 	parts := make([]string, len(all))
 	for i, t := range all {
@@ -210,7 +211,7 @@ func openness(authorities int) string {
 	return "private"
 }
 
-// memberCount names the statuses that occur; alive always.
+// memberCount formats the number of members in each status. It omits zero counts, except that of alive members.
 func memberCount(m api.MemberCount) string {
 	parts := []string{fmt.Sprintf("%d alive", m.Alive)}
 	for _, p := range []struct {
@@ -249,7 +250,7 @@ func jobLine(j api.JobSummary) string {
 	return strings.Join(parts, "  ")
 }
 
-// networkRate is the nonces a second of all workers, or where that is not known of this node.
+// networkRate returns the combined rate of all workers in nonces per second, or this node's rate if that is unknown.
 func networkRate(j api.JobSummary) float64 {
 	if j.NetworkRate != nil {
 		return *j.NetworkRate
@@ -259,7 +260,7 @@ func networkRate(j api.JobSummary) float64 {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// tags are name=value pairs, sorted.
+// tags formats t as sorted name=value pairs.
 func tags(t map[string]string) string {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(t)) {

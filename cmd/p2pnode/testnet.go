@@ -16,7 +16,7 @@ func (a *app) testnetCommand() *cobra.Command {
 	return c
 }
 
-// testnetOptions adds to the flags of the testnet how long --timeout allows.
+// testnetOptions returns a copy of o with --timeout as its deadline.
 func (a *app) testnetOptions(o *testnet.Options) testnet.Options {
 	with := *o
 	with.Deadline = a.timeout.d

@@ -11,7 +11,7 @@ import (
 // release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
 var release = "0.7.0"
 
-// The protocol and the data format of this program.
+// The versions of the protocol and the data format that this program uses.
 const (
 	protocolVersion = 1
 	dataFormat      = 1

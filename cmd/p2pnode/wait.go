@@ -18,7 +18,7 @@ import (
 
 const (
 	waitTimeout = 30 * time.Second
-	waitPause   = 50 * time.Millisecond // between two looks; one costs the node well under a millisecond
+	waitPause   = 50 * time.Millisecond // polling interval; a poll costs the node well under a millisecond
 	askPause    = 200 * time.Millisecond
 )
 
@@ -58,13 +58,13 @@ The default --timeout is 30s. If it expires, the command prints the reason and e
 	return c
 }
 
-// notYet says why what is waited for does not hold; it becomes the error when the time is over.
+// notYet explains why the awaited condition is not met. Its error is returned if the timeout expires.
 type notYet struct{ err *node.Error }
 
 func (e notYet) Error() string { return e.err.Error() }
 
-// waitFor looks again and again until holds returns nil, an error other than notYet and that no node answers, or the
-// time is over. The node need not run yet.
+// waitFor polls holds until it returns nil or the timeout expires. It retries after a notYet error and while no node is
+// running, and returns any other error.
 func (a *app) waitFor(ctx context.Context, pause time.Duration, holds func(context.Context, *api.Client) error) error {
 	limited, cancel := a.deadline(ctx, waitTimeout)
 	defer cancel()
@@ -72,7 +72,7 @@ func (a *app) waitFor(ctx context.Context, pause time.Duration, holds func(conte
 	defer tick.Stop()
 	var last error
 	for {
-		// Where the API is may be known only when the node runs.
+		// Find the API again on each poll, because its address may be known only once the node is running.
 		err := a.talk(limited, 0, holds)
 		var not notYet
 		switch {
@@ -80,7 +80,7 @@ func (a *app) waitFor(ctx context.Context, pause time.Duration, holds func(conte
 			return nil
 		case errors.As(err, &not):
 			last = not.err
-		case explain(err, a).Code == node.CodeAPINotRunning: // as one that died may have left word, too
+		case explain(err, a).Code == node.CodeAPINotRunning: // also if a node without an API has died here
 			absent := explain(err, a)
 			last = node.NewError(node.CodeTimeout, err, absent.Detail, absent.Hint)
 		case limited.Err() == nil:
@@ -115,8 +115,8 @@ func isReady(ctx context.Context, c *api.Client) error {
 }
 
 const (
-	namedMissing = 8           // members that an error names
-	namedEvery   = time.Second // a list of all members costs the node more than their number
+	namedMissing = 8           // maximum number of members named in an error
+	namedEvery   = time.Second // listing the members costs the node more than counting them
 )
 
 // headcount is a number of live members to wait for.
@@ -124,7 +124,7 @@ type headcount struct {
 	n      int
 	orMore bool
 
-	missing string // who is not alive, in words
+	missing string // description of the members that are not alive
 	asked   time.Time
 }
 
@@ -150,7 +150,7 @@ func (w *headcount) holds(ctx context.Context, c *api.Client) error {
 	return notYet{node.NewError(node.CodeTimeout, nil, why, "see 'p2pnode members'")}
 }
 
-// lookForMissing asks whom the node knows besides those alive.
+// lookForMissing asks the node for the members that are not alive, at most once per namedEvery.
 func (w *headcount) lookForMissing(ctx context.Context, c *api.Client) error {
 	if time.Since(w.asked) < namedEvery {
 		return nil
@@ -178,8 +178,8 @@ type convergence struct {
 	blamed string // the topic of the latest disagreement, until it has converged
 }
 
-// holds asks the live holders of each topic, once the node is ready: before that it may know of no other, and agree with
-// itself.
+// holds compares the state of each topic's live holders. It first requires the node to be ready, because until then the
+// node may know no other holder and would trivially agree.
 func (w *convergence) holds(ctx context.Context, c *api.Client) error {
 	if err := isReady(ctx, c); err != nil {
 		return err
@@ -221,7 +221,7 @@ func (w *convergence) holds(ctx context.Context, c *api.Client) error {
 	return nil
 }
 
-// dissenters names the members that hold another state, or that could not be asked.
+// dissenters returns the names of the members that have a different state or could not be queried.
 func dissenters(all api.Agreements) []string {
 	var who []string
 	for _, m := range all.Members {

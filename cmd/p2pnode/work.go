@@ -24,7 +24,7 @@ func (a *app) workCommand() *cobra.Command {
 	return c
 }
 
-// progressLine is a job's progress as --json writes it.
+// progressLine is the --json form of a job's progress.
 type progressLine struct {
 	Type    string        `json:"type"` // progress
 	Job     string        `json:"job"`
@@ -40,7 +40,7 @@ type activeWorkers struct {
 	Active int `json:"active"`
 }
 
-// resultLine is how a job ended, as --json writes it.
+// resultLine is the --json form of a job's result.
 type resultLine struct {
 	Type  string       `json:"type"` // result
 	Job   string       `json:"job"`
@@ -57,11 +57,11 @@ type foundLine struct {
 	Value json.RawMessage `json:"value,omitempty"` // of an exec job
 }
 
-// follow shows a job's progress until it has ended, and then its result. The error is that of how it ended.
+// follow shows a job's progress until it ends, and then its result. The returned error reflects the job's outcome.
 func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	p := progress{app: a}
 	var job api.Job
-	var cause string // of waiting, as last shown
+	var cause string // the reason for waiting that was shown last
 	for j, err := range c.WatchJob(ctx, id) {
 		if err != nil {
 			p.clear()
@@ -103,7 +103,7 @@ func jobTimeout(err error) error {
 	return err
 }
 
-// finish shows how a job ended.
+// finish prints a job's result.
 func (a *app) finish(j api.Job) error {
 	if a.json {
 		line := resultLine{Type: "result", Job: j.ID, State: j.State, Found: []foundLine{}, Done: j.Done, Total: j.Total, Exec: j.Exec}
@@ -145,7 +145,7 @@ func lacksKind(j api.Job) string {
 	return fmt.Sprintf("this node lacks the kind %q, so it can verify neither results nor progress", j.Kind)
 }
 
-// showEnd is how a job ended, for people.
+// showEnd prints a job's result as text.
 func (a *app) showEnd(j api.Job) {
 	if hasList(j) {
 		a.note("%s %s: completed %s of %s", cell(firstOf(j.Name, j.ID), 40), j.State, group(uint64(j.Done)), count(j.Exec.Items, "item"))

@@ -45,13 +45,13 @@ func (a *app) workCancelCommand() *cobra.Command {
 	return c
 }
 
-// confirm asks a person for a yes. Where nobody can be asked it wants --yes.
+// confirm asks the user for confirmation. Without a terminal it returns an error that suggests --yes.
 func (a *app) confirm(question string) error {
 	if !isTerminal(a.in) || !isTerminal(a.err) {
 		return usageError("%s cannot ask for confirmation without a terminal: pass --yes", question)
 	}
 	fmt.Fprintf(a.err, "%s [y/N] ", question)
-	answer, _ := bufio.NewReader(a.in).ReadString('\n') // no line is no yes
+	answer, _ := bufio.NewReader(a.in).ReadString('\n') // a read error counts as "no"
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":
 		return nil

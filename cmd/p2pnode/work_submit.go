@@ -145,7 +145,7 @@ func (a *app) readHex(ctx context.Context, s string) (string, error) {
 	return bareHex(text), err
 }
 
-// parseRange reads A:B.
+// parseRange parses a nonce range of the form A:B.
 func parseRange(s string) (api.Range, error) {
 	bad := func(format string, args ...any) (api.Range, error) {
 		return api.Range{}, node.NewError(node.CodeBadRange, nil, fmt.Sprintf("range %q ", s)+fmt.Sprintf(format, args...), "use --range A:B, which includes A and excludes B, such as 0:2^32")

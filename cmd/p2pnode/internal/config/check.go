@@ -55,7 +55,7 @@ func mirror(t reflect.Type) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// unknownKeys tells of every key that means nothing, with one suggestion for each.
+// unknownKeys returns an error that lists every unknown key, with one suggestion for each.
 func unknownKeys(file string, e *toml.StrictMissingError) error {
 	var names, excerpts, meant []string
 	for i := range e.Errors {
@@ -94,7 +94,7 @@ func LikelyKey(key string) string {
 	if best := display.Closest(key, keys); best != "" {
 		return best
 	}
-	// A key at the top level, where its section was forgotten as well.
+	// The key may be both misspelt and missing its section.
 	for _, k := range keys {
 		if _, name, ok := strings.Cut(k, "."); ok && display.Closest(last, []string{name}) != "" {
 			return k

@@ -17,8 +17,8 @@ import (
 // remaining settings as dotted keys above the first table. Under a commented header, an activated key would join the wrong table.
 var tableSections = []string{"node", "network", "membership", "gossip", "state", "broadcast", "consensus", "work", "api", "metrics", "log"}
 
-// FreshFile is the config.toml that init writes: the profile, and every key with its default, commented out, so that
-// later defaults are not frozen.
+// FreshFile returns the config.toml that init writes: the profile, and every key with its default. The keys are
+// commented out, so that the defaults of later releases still apply.
 func FreshFile(profile string) string {
 	var top, tables strings.Builder
 	top.WriteString("# Every key is shown with its default. A key that is commented out takes its default from the profile.\n")
@@ -88,7 +88,7 @@ func TOMLValue(v reflect.Value) string {
 	}
 }
 
-// shortDuration is d without the zero units that time.Duration writes: 168h, not 168h0m0s.
+// shortDuration formats d without trailing zero units: 168h, not 168h0m0s.
 func shortDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {

@@ -53,7 +53,7 @@ func signIn(t testing.TB, s *Server, host string) string {
 	return cookie.Name + "=" + cookie.Value
 }
 
-func TestACodeWorksOnceAndExpires(t *testing.T) {
+func TestLoginCodeWorksOnceAndExpires(t *testing.T) {
 	var a access
 	now := time.Now()
 	first, second := a.newCode(now), a.newCode(now)
@@ -130,7 +130,7 @@ func TestSimulationsAreBounded(t *testing.T) {
 	}
 }
 
-func TestTheMapOfAJob(t *testing.T) {
+func TestJobMapShowsLeasedAndReportedCells(t *testing.T) {
 	record := func(owner string, part nonce.Part, value []byte) api.Value {
 		return api.Value{Key: nonce.Key{Part: part}.String(), Owner: owner, Value: value}
 	}

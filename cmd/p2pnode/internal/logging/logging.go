@@ -103,8 +103,8 @@ func (h exempting) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return h.Handler.WithAttrs(attrs)
 }
 
-// readable is a handler that gives errors and named values as text: go-log would write {} for an error, and the bytes of
-// an id.
+// readable is a handler that converts errors and values of named types to text. Without it, go-log would write {} for
+// an error and raw bytes for an ID.
 type readable struct{ slog.Handler }
 
 func (h readable) Handle(ctx context.Context, r slog.Record) error {

@@ -28,7 +28,7 @@ type Limiter struct {
 type logCounts struct {
 	began   time.Time
 	written int
-	leftOut int // since the last one that was written
+	leftOut int // messages suppressed since the last one written
 }
 
 // Allow reports whether a message of this kind may be written at now, and how many were suppressed before it.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFloodOfOneMessageIsCountedAndHidesNoOther(t *testing.T) {
+func TestRepeatedMessageIsRateLimitedWithoutSuppressingOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		log := slog.New(limitHandler{slog.NewTextHandler(&out, nil), new(Limiter)})
@@ -32,7 +32,7 @@ func TestAFloodOfOneMessageIsCountedAndHidesNoOther(t *testing.T) {
 	})
 }
 
-func TestLogLimiterBoundsTheKindsItKnows(t *testing.T) {
+func TestLogLimiterTracksBoundedNumberOfMessageKinds(t *testing.T) {
 	var s Limiter
 	for i := range 10 * logLimitKinds {
 		ok, _ := s.Allow(fmt.Sprint(i), time.Now())
