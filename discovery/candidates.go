@@ -33,7 +33,7 @@ const (
 // candidate is a peer that may become a neighbour.
 type candidate struct {
 	id       peer.ID
-	worked   []ma.Multiaddr // of its latest direct connection; no other address displaces them
+	worked   []ma.Multiaddr // addresses of its latest direct connection; never displaced by others
 	signed   []ma.Multiaddr // from its newest record
 	unsigned []ma.Multiaddr // advertised by others, newest first
 	group    string         // network group of its connection if there was one, otherwise of its addresses
@@ -65,7 +65,7 @@ type candidate struct {
 	shed   bool      // its connection was closed because this host was full
 }
 
-// addrs are where it may be dialled.
+// addrs returns the addresses at which c can be dialled.
 func (c *candidate) addrs() []ma.Multiaddr {
 	all := distinct(c.worked, c.signed, c.unsigned)
 	return all[:min(len(all), 2*maxCandidateAddrs)] // as many as the peer cache holds
@@ -129,7 +129,7 @@ func (t *candidates) offer(info peer.AddrInfo, now time.Time) {
 	t.setGroup(c, groupOf(c.addrs()...), false)
 }
 
-// entry is the candidate with this id, made when there is none. It is mentioned now.
+// entry returns the candidate for id, creating it if necessary, and records that it was mentioned at now.
 func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 	c := t.byPeer[id]
 	if c == nil {
@@ -175,7 +175,7 @@ func (t *candidates) noteRecord(r signedRecord, now time.Time) *candidate {
 	return c
 }
 
-// met notes that id is connected from or to an address of this group.
+// met records that id is connected, with a remote address in the given network group.
 func (t *candidates) met(id peer.ID, group string, now time.Time) *candidate {
 	c := t.entry(id, now)
 	c.heard, c.failures = now, 0
@@ -231,7 +231,7 @@ func (t *candidates) hear(c *candidate, at, now time.Time) {
 	}
 }
 
-// lost notes that info was a neighbour until now.
+// lost records that the neighbour info disconnected at now.
 func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	t.offer(info, now)
 	c := t.byPeer[info.ID]
@@ -303,7 +303,7 @@ func (t *candidates) evict() {
 	}))
 }
 
-// worth orders the kinds of candidates, the least useful first.
+// worth ranks a candidate for eviction. Lower values are less useful.
 func (t *candidates) worth(c *candidate) int {
 	switch {
 	case c.dialing || c.chosen:

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Peer ids of the table tests are plain text: only their order matters. The table's own is "m".
+// These tests use plain strings as peer IDs, because only their order matters. The table's own ID is "m".
 var epoch = time.Date(2026, 11, 22, 0, 0, 0, 0, time.UTC)
 
 func newTable(limit int) *candidates {
@@ -35,7 +35,7 @@ func none(peer.ID) link { return disconnected }
 
 func everyone(*candidate) bool { return true }
 
-// only has everyone connected but id.
+// only reports every peer as connected except id.
 func only(id peer.ID) links {
 	return func(other peer.ID) link {
 		if other == id {
@@ -82,14 +82,14 @@ func TestChoiceOfNeighboursIgnoresTheOrderOfIDs(t *testing.T) {
 
 func TestOneNodeOfAPairWaitsForTheOthersDial(t *testing.T) {
 	table := newTable(16)
-	table.offer(info("a", 1), epoch) // smaller than m: it dials us, we wait
+	table.offer(info("a", 1), epoch) // "a" sorts before "m", so it dials first and this node waits
 	table.offer(info("z", 1), epoch)
 	require.Equal(t, []string{"z"}, ids(table.next(8, epoch, none, everyone)))
 	require.Empty(t, table.next(8, epoch.Add(yield-1), none, everyone))
 	require.Equal(t, []string{"a"}, ids(table.next(8, epoch.Add(2*yield), none, everyone)))
 }
 
-func TestNextTakesOnlyWhatIsDueAndApart(t *testing.T) {
+func TestNextReturnsOnlyDueAndDisconnectedCandidates(t *testing.T) {
 	table := newTable(16)
 	for _, id := range []string{"n", "o", "p", "q"} {
 		table.offer(info(id, 1), epoch)
@@ -111,7 +111,7 @@ func TestNextTakesOnlyWhatIsDueAndApart(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestADialInVainBacksOffAndAnOfferDoesNotShortenIt(t *testing.T) {
+func TestFailedDialBacksOffEvenIfPeerIsOfferedAgain(t *testing.T) {
 	table := newTable(16)
 	table.offer(info("z", 1), epoch)
 	now := epoch
@@ -135,7 +135,7 @@ func TestADialInVainBacksOffAndAnOfferDoesNotShortenIt(t *testing.T) {
 	require.Equal(t, []string{"z"}, ids(table.next(1, now, none, everyone)), "after a success the count starts anew")
 }
 
-func TestWhatFailedLeastIsDialledFirst(t *testing.T) {
+func TestCandidateWithFewestFailuresIsDialledFirst(t *testing.T) {
 	table := newTable(16)
 	for _, id := range []string{"n", "o", "p"} {
 		table.offer(info(id, 1), epoch)
@@ -159,7 +159,7 @@ func TestOfferedAddressesAreMergedAndBounded(t *testing.T) {
 	require.Equal(t, info("z", 100, 1, 99).Addrs, taken[0].Addrs[:3], "the newest first")
 }
 
-func TestAFloodOfNamesDisplacesNoProvenPeer(t *testing.T) {
+func TestFloodOfOffersEvictsNoProvenPeer(t *testing.T) {
 	table := newTable(16)
 	table.lost(info("proven", 1), epoch)
 	for i := range 10 {
@@ -167,12 +167,12 @@ func TestAFloodOfNamesDisplacesNoProvenPeer(t *testing.T) {
 		table.offer(info(id, 1), epoch)
 	}
 	table.next(16, epoch, none, everyone)
-	for i := range 10 { // 3 failed first, then the others
+	for i := range 10 { // old-3 fails first, then the others
 		table.dialed(peer.ID(fmt.Sprintf("old-%d", (i+3)%10)), false, true, epoch.Add(time.Duration(i)*time.Second))
 	}
 	table.dialed("proven", false, true, epoch)
 
-	for i := range 6 { // 5 fit, the 6th needs room: the oldest failure goes
+	for i := range 6 { // 5 fit; the 6th evicts the candidate that failed first
 		table.offer(info(fmt.Sprintf("new-%d", i), 1), epoch)
 	}
 	require.Len(t, table.byPeer, 16)
@@ -185,14 +185,14 @@ func TestAFloodOfNamesDisplacesNoProvenPeer(t *testing.T) {
 	require.Equal(t, uint64(1+10_000), table.evicted)
 }
 
-// choose makes id a neighbour of the table's own choice.
+// chooseNow makes id a chosen neighbour.
 func (t *candidates) chooseNow(id string, now time.Time) {
 	t.offer(info(id, 1), now)
 	t.byPeer[peer.ID(id)].dialing = true
 	t.dialed(peer.ID(id), true, true, now)
 }
 
-func TestMendTakesALostNeighbourOfOwnChoiceWhateverItsBackoff(t *testing.T) {
+func TestRepairRedialsLostChosenNeighbourDespiteBackoff(t *testing.T) {
 	table := newTable(16)
 	table.offer(info("never-met", 1), epoch)
 	require.Empty(t, table.repair(epoch, none))
@@ -208,7 +208,7 @@ func TestMendTakesALostNeighbourOfOwnChoiceWhateverItsBackoff(t *testing.T) {
 	}
 }
 
-func TestMendTakesWhoeverWasANeighbourAfterADayAlone(t *testing.T) {
+func TestRepairRedialsAnyFormerNeighbourAfterADayOfIsolation(t *testing.T) {
 	table := newTable(16)
 	table.lost(info("came-and-went", 1), epoch)
 	table.next(1, epoch.Add(time.Hour), none, everyone)
@@ -222,7 +222,7 @@ func TestMendTakesWhoeverWasANeighbourAfterADayAlone(t *testing.T) {
 	require.Equal(t, []string{"came-and-went"}, ids(table.repair(now, none)))
 }
 
-func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
+func TestRepairBacksOffFromPeerThatDisconnectsImmediately(t *testing.T) {
 	table := newTable(16)
 	now := epoch
 	table.chooseNow("let-go", now)
@@ -245,7 +245,7 @@ func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
 	require.Equal(t, []string{"z"}, ids(table.repair(epoch, none)), "an ordinary dial is not a repair")
 }
 
-func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {
+func TestOnlyUnusedOutboundConnectionsAreDroppable(t *testing.T) {
 	table := newTable(16)
 	links := map[peer.ID]link{}
 	connect := func(id string, how link) {
@@ -274,9 +274,9 @@ func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {
 	require.Contains(t, spare(6, epoch.Add(dropAfter)), peer.ID("chosen"))
 }
 
-func TestMoreChosenThanNeededAreGivenUpOnceTheyAreOld(t *testing.T) {
+func TestExcessChosenNeighboursAreReleasedOnceOld(t *testing.T) {
 	table := newTable(16)
-	for i := range 6 { // as after a partition, when those that were lost are back beside those that took their place
+	for i := range 6 { // as after a partition, when the lost neighbours return alongside their replacements
 		table.chooseNow(fmt.Sprint(i), epoch)
 	}
 	table.droppable(0, epoch.Add(provenAfter-1), none, nil)
@@ -285,7 +285,7 @@ func TestMoreChosenThanNeededAreGivenUpOnceTheyAreOld(t *testing.T) {
 	require.Len(t, table.keep(), table.choices)
 }
 
-func TestForgetDropsWhatNobodyMentions(t *testing.T) {
+func TestForgetDropsCandidatesThatAreNoLongerAdvertised(t *testing.T) {
 	table := newTable(256)
 	table.lost(info("lost first", 1), epoch)
 	for i := range MaxRemembered {
@@ -307,7 +307,7 @@ func TestForgetDropsWhatNobodyMentions(t *testing.T) {
 	require.NotContains(t, table.byPeer, peer.ID("heard of"))
 }
 
-func TestWhomNobodyMentionsForLongIsLeftToMending(t *testing.T) {
+func TestLongUnadvertisedPeerIsDialledOnlyByRepair(t *testing.T) {
 	table := newTable(16)
 	table.chooseNow("z", epoch)
 	table.lost(info("z", 1), epoch)
@@ -342,11 +342,11 @@ func TestTheSameSeedMakesTheSameChoices(t *testing.T) {
 	require.Equal(t, run(), run())
 }
 
-func TestAProvenPeerHasItsPlaceHoweverManyNeighboursThereAre(t *testing.T) {
+func TestProvenPeerIsDialledEvenWithEnoughNeighbours(t *testing.T) {
 	table := newTable(128)
 	connected := map[peer.ID]link{}
 	links := func(id peer.ID) link { return connected[id] }
-	for i := range 4 { // as many as are to be chosen, each of a group of its own
+	for i := range 4 { // the full number of chosen neighbours, each in its own group
 		id := peer.ID(fmt.Sprintf("n-%d", i))
 		table.met(id, fmt.Sprintf("10.%d.0.0/16", i), epoch)
 		connected[id] = outbound
@@ -360,18 +360,18 @@ func TestAProvenPeerHasItsPlaceHoweverManyNeighboursThereAre(t *testing.T) {
 	require.Empty(t, table.choose(-100, epoch.Add(2*yield), links), "it has a back-off")
 	require.Equal(t, []string{"proven"}, ids(table.choose(-100, epoch.Add(time.Minute), links)))
 
-	// Those chosen for long are proven, and take the places.
+	// Neighbours that have been chosen for long enough become proven, and fill the reserved slots.
 	require.Empty(t, table.choose(-100, epoch.Add(provenAfter), links))
 	table.dialed("proven", false, true, epoch.Add(provenAfter))
 	require.Empty(t, table.choose(-100, epoch.Add(2*provenAfter), links))
 }
 
-func TestRememberedPeersAreTheProvenAndThenTheLatest(t *testing.T) {
+func TestPeerCachePrefersProvenThenRecentPeers(t *testing.T) {
 	table := newTable(128)
 	for i, id := range []string{"a", "b", "c"} {
 		table.restore(Remembered{Info: info(id, 1), Alive: epoch.Add(time.Duration(i) * time.Minute), Chosen: id == "a"}, epoch)
 	}
-	table.restore(Remembered{Info: info("m", 1), Alive: epoch}, epoch) // itself
+	table.restore(Remembered{Info: info("m", 1), Alive: epoch}, epoch) // the table's own ID
 	table.offer(info("heard-of", 1), epoch)
 	table.next(8, epoch.Add(time.Minute), none, func(c *candidate) bool { return c.id == "b" })
 	table.dialed("b", false, false, epoch.Add(time.Minute))
@@ -382,12 +382,12 @@ func TestRememberedPeersAreTheProvenAndThenTheLatest(t *testing.T) {
 	require.Equal(t, epoch.Add(time.Minute), got[2].Failed)
 }
 
-func TestWhoTakesConnectionsAndClosesThemIsDialledLessAndLessOften(t *testing.T) {
+func TestPeerThatClosesNewConnectionsIsDialledWithBackoff(t *testing.T) {
 	for when, says := range map[string]func(*candidates, time.Time){
 		"before it says who it is": func(*candidates, time.Time) {},
 		"soon": func(table *candidates, now time.Time) {
 			table.met("z", "10.0.0.0/16", now)
-			table.met("z", "10.0.0.0/16", now.Add(steady-1)) // as whatever it says does
+			table.met("z", "10.0.0.0/16", now.Add(steady-1)) // every message from the peer calls met
 		},
 	} {
 		t.Run(when, func(t *testing.T) {
@@ -413,7 +413,7 @@ func TestWhoTakesConnectionsAndClosesThemIsDialledLessAndLessOften(t *testing.T)
 	}
 }
 
-func TestWhoIsOfAnotherNetworkIsDialledLessAndLessOften(t *testing.T) {
+func TestPeerOfAnotherNetworkIsDialledWithBackoff(t *testing.T) {
 	table := newTable(16)
 	table.offer(info("z", 1), epoch)
 	now := epoch
@@ -425,12 +425,12 @@ func TestWhoIsOfAnotherNetworkIsDialledLessAndLessOften(t *testing.T) {
 		require.GreaterOrEqual(t, at.Sub(now), min(dialRetry<<try, maxDialRetry)/2)
 		now = at
 	}
-	table.met("z", "10.0.0.0/16", now) // it said later what it speaks
+	table.met("z", "10.0.0.0/16", now) // it later advertises a protocol of this network
 	table.lost(info("z", 1), now.Add(steady))
 	require.Equal(t, []string{"z"}, ids(table.next(1, now.Add(steady), none, everyone)))
 }
 
-func TestWhoLeavesTheNetworkIsNoLongerChosen(t *testing.T) {
+func TestPeerThatLeavesTheNetworkIsNoLongerChosen(t *testing.T) {
 	table := newTable(128)
 	links := func(id peer.ID) link { return outbound }
 	require.False(t, table.left("z", epoch), "never heard of")
@@ -450,7 +450,7 @@ func TestWhoLeavesTheNetworkIsNoLongerChosen(t *testing.T) {
 	require.Equal(t, []peer.ID{"z"}, table.keep(), "it is back")
 }
 
-func TestRememberedFailuresAreBounded(t *testing.T) {
+func TestFailureCountFromPeerCacheIsClamped(t *testing.T) {
 	table := newTable(128)
 	for i, failures := range []int{math.MaxInt, math.MinInt} {
 		id := peer.ID(fmt.Sprint(i))

@@ -36,7 +36,7 @@ func (t *candidates) compact(now time.Time) {
 // cloneAddrs returns a deep copy of addrs.
 func cloneAddrs(addrs []ma.Multiaddr) (clones []ma.Multiaddr) {
 	for _, a := range addrs {
-		if clone, err := ma.NewMultiaddrBytes(a.Bytes()); err == nil { // all but the empty address
+		if clone, err := ma.NewMultiaddrBytes(a.Bytes()); err == nil { // fails only for the empty address
 			a = clone
 		}
 		clones = append(clones, a)

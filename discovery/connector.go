@@ -26,10 +26,10 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
-// dialTimeout bounds one dial of a candidate, all its addresses: the transports give each 5 s, one after the other.
+// dialTimeout bounds the dial of all addresses of one candidate. The transports try them in sequence, for 5 s each.
 const dialTimeout = 15 * time.Second
 
-// protectTag keeps the connection manager from trimming neighbours of this node's own choice.
+// protectTag keeps the connection manager from trimming the neighbours that this node chose.
 const protectTag = "p2pnode/chosen"
 
 // connector owns the candidates, dials them while there are too few neighbours, and exchanges peers with neighbours.
@@ -39,13 +39,13 @@ type connector struct {
 	rule       *addrrank.Rule
 	dialing    int
 	exchanging bool
-	eager      backoff // between exchanges while neighbours are missing
+	eager      backoff // delay between exchanges while neighbours are missing
 	kept       []peer.ID
 	results    chan dialed
 	exchanges  chan exchanged
 	calls      chan func()         // run by the goroutine that owns the table
-	streams    chan network.Stream // opened by others, to exchange
-	ended      chan struct{}       // closed when run has ended
+	streams    chan network.Stream // inbound peer exchange streams
+	ended      chan struct{}       // closed when run returns
 	wg         sync.WaitGroup      // dials and exchanges
 	serves     atomic.Int32        // inbound exchanges in progress
 }
@@ -75,7 +75,7 @@ func (c *connector) do(ctx context.Context, f func()) bool {
 	done := make(chan struct{})
 	select {
 	case c.calls <- func() { f(); close(done) }:
-		<-done // the owner took it, so it runs
+		<-done // the owning goroutine has received the call, so it will run
 		return true
 	case <-ctx.Done():
 	case <-c.ended:
@@ -128,7 +128,7 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			c.wg.Go(func() { c.serve(ctx, s, admitted) })
 		case e, open := <-events:
 			if !open {
-				events = nil // the host closes
+				events = nil // the host is closing
 				continue
 			}
 			changed = c.handle(e)
@@ -171,13 +171,14 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 	}
 }
 
-// fill dials as many candidates as neighbours are missing and sets due to when the next one may be dialled.
+// fill dials one candidate for each missing neighbour, and sets the timer due to when the next candidate may be
+// dialled.
 func (c *connector) fill(ctx context.Context, due *time.Timer) {
 	missing := c.cfg.Low - int(c.count.neighbours.Load()) - c.dialing
 	taken := c.table.choose(missing, time.Now(), c.link)
 	c.dial(ctx, taken)
 	if c.table.satisfied() && len(taken) >= missing {
-		due.Stop() // a result or an event comes first
+		due.Stop() // nothing to do until a dial result or an event arrives
 	} else if at, ok := c.table.wake(time.Now(), c.link); ok {
 		due.Reset(time.Until(at))
 	} else {
@@ -223,7 +224,7 @@ func (c *connector) release() {
 	}
 }
 
-// take puts an offered peer into the table, with the addresses that this profile may dial.
+// take adds an offered peer to the table, with the addresses that this profile may dial.
 func (c *connector) take(info peer.AddrInfo) {
 	if info.ID == c.host.ID() || info.ID.Validate() != nil {
 		return
@@ -313,7 +314,7 @@ func (c *connector) news(e any) bool {
 	return short && id != "" && !c.exchanging && c.answers(id)
 }
 
-// dial starts to dial each of infos; the outcome arrives on results.
+// dial starts dialling each of infos. The outcomes are sent to c.results.
 func (c *connector) dial(ctx context.Context, infos []peer.AddrInfo) {
 	for _, info := range infos {
 		c.dialing++
@@ -350,7 +351,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 	return c.host.Connect(ctx, info)
 }
 
-// link is how id is connected.
+// link returns whether id is connected, and in which direction.
 func (c *connector) link(id peer.ID) link {
 	if c.host.Network().Connectedness(id) == network.NotConnected {
 		return disconnected
@@ -375,7 +376,7 @@ func (c *connector) peers() []peer.ID {
 	return slices.DeleteFunc(c.host.Network().Peers(), c.mayBeReader)
 }
 
-// speaks reports whether id speaks any protocol of this network.
+// speaks reports whether id supports any protocol of this network.
 func (c *connector) speaks(id peer.ID) bool {
 	if c.mayBeReader(id) {
 		return false
@@ -396,8 +397,8 @@ func (c *connector) speaks(id peer.ID) bool {
 	return false
 }
 
-// updateGauges counts the neighbours: directly connected peers that speak a protocol of this network, or have not yet been
-// asked what they speak.
+// updateGauges counts the neighbours: directly connected peers that support a protocol of this network, or have not
+// been identified yet.
 func (c *connector) updateGauges() {
 	neighbours := 0
 	for _, id := range c.peers() {

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// bucketSize is Kademlia's k and concurrency its alpha: how many nodes hold a record and how many are asked at once. The
-	// public DHT's 20 and 10 make a small network nearly a full mesh.
+	// bucketSize and concurrency are Kademlia's k and alpha: how many nodes store a record, and how many are queried at
+	// once. The public DHT's 20 and 10 would turn a small network into a nearly full mesh.
 	bucketSize  = 8
 	concurrency = 3
 
@@ -34,13 +34,13 @@ const (
 	putTimeout    = 10 * time.Second // for sending the record to a peer that has just answered the lookup (guess)
 )
 
-// kademlia is the rendezvous over one network's DHT.
+// kademlia advertises and looks up the rendezvous key in one network's DHT.
 type kademlia struct {
 	dht        *dht.IpfsDHT
 	host       host.Host
 	records    *records
 	rendezvous string
-	key        multihash.Multihash // of rendezvous
+	key        multihash.Multihash // hash of rendezvous
 	protocol   protocol.ID
 }
 
@@ -111,11 +111,12 @@ func newKademlia(h host.Host, cfg Config) (*kademlia, error) {
 	return &kademlia{dht: d, host: h, records: g.records, rendezvous: name, key: key, protocol: DHTProtocol(cfg.Network)}, nil
 }
 
-// size is how many peers the routing table has.
+// size returns the number of peers in the routing table.
 func (k *kademlia) size() int { return k.dht.RoutingTable().Size() }
 
-// advertise stores this node's record at the nodes closest to the rendezvous. They may need a moment more to have it.
-// It fails unless at least one of them was sent the record. The DHT's own Provide ignores the errors of its puts.
+// advertise sends this node's record to the nodes closest to the rendezvous, which may store it only after advertise
+// returns. It fails unless at least one of them was sent the record. The DHT's own Provide ignores the errors of its
+// puts.
 func (k *kademlia) advertise(ctx context.Context) error {
 	lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -159,7 +160,7 @@ func (k *kademlia) find(ctx context.Context, found func(peer.AddrInfo)) error {
 	return ctx.Err()
 }
 
-// close stops the DHT and the streams that its handlers and its peers would go on waiting on.
+// close stops the DHT and resets its streams, on which its handlers and peers would otherwise keep waiting.
 func (k *kademlia) close() error {
 	err := k.dht.Close()
 	k.host.RemoveStreamHandler(k.protocol)
@@ -173,5 +174,5 @@ func (k *kademlia) close() error {
 	return err
 }
 
-// loopback returns the addresses that do not leave this machine.
+// loopback returns the loopback addresses among addrs.
 func loopback(addrs []ma.Multiaddr) []ma.Multiaddr { return ma.FilterAddrs(addrs, manet.IsIPLoopback) }

@@ -78,7 +78,7 @@ func (d *Discovery) run(ctx context.Context, started func()) error {
 		wg.Go(func() { d.mdnsLoop(ctx, local) })
 	}
 	err = d.runConnector(ctx, started, advertise, lookup, local)
-	stop() // at once, if it could not start
+	stop() // stop the other goroutines too if the connector failed to start
 	wg.Wait()
 	if err := k.close(); err != nil {
 		d.log.Warn("the DHT did not stop cleanly", "err", err)
@@ -117,7 +117,7 @@ func (d *Discovery) Add(info peer.AddrInfo) {
 	}
 }
 
-// offer is Add for callers that can wait.
+// offer is like Add, but blocks while the queue is full.
 func (d *Discovery) offer(ctx context.Context, info peer.AddrInfo) {
 	select {
 	case d.offers <- info:

@@ -32,7 +32,7 @@ func loopbackHost(t *testing.T) host.Host {
 	return h
 }
 
-// run runs discovery on h until the returned function.
+// run runs discovery on h until the returned function is called.
 func run(t *testing.T, h host.Host, cfg Config) (*Discovery, func()) {
 	t.Helper()
 	d, err := New(h, cfg)
@@ -46,7 +46,7 @@ func run(t *testing.T, h host.Host, cfg Config) (*Discovery, func()) {
 	}
 }
 
-func TestNamesOfANetwork(t *testing.T) {
+func TestProtocolAndServiceNamesDeriveFromNetworkName(t *testing.T) {
 	require.Equal(t, "/p2pnode/main", Rendezvous("main"))
 	require.EqualValues(t, "/p2pnode/main/kad/1.0.0", DHTProtocol("main"))
 	require.EqualValues(t, "/p2pnode/main/peers/1.0.0", PeersProtocol("main"))
@@ -68,7 +68,7 @@ func TestValidateReportsEveryFaultAtOnce(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestRunLeavesNothingBehind(t *testing.T) {
+func TestRunLeaksNothingAfterItReturns(t *testing.T) {
 	h, other := loopbackHost(t), loopbackHost(t)
 	require.NoError(t, h.Connect(t.Context(), peer.AddrInfo{ID: other.ID(), Addrs: other.Addrs()}))
 	before := goleak.IgnoreCurrent()
@@ -76,7 +76,7 @@ func TestRunLeavesNothingBehind(t *testing.T) {
 	require.NoError(t, err)
 	_, stop := run(t, h, localConfig())
 	_, stopOther := run(t, other, localConfig())
-	<-sub.Out() // each knows that the other serves the DHT, so they talk
+	<-sub.Out() // each host has learned that the other serves the DHT, so they use it
 	stop()
 	stopOther()
 	require.NoError(t, sub.Close())
@@ -95,7 +95,7 @@ func TestProfileLocalDialsLoopbackOnly(t *testing.T) {
 	_, stranger := newPeer(t)
 	d.Add(peer.AddrInfo{ID: stranger, Addrs: []ma.Multiaddr{away}})
 
-	// What someone claimed about the target earlier is dropped, not dialled.
+	// A non-loopback address that is already in the peerstore is dropped, not dialled.
 	h.Peerstore().AddAddr(target.ID(), away, peerstore.PermanentAddrTTL)
 	sub, err := h.EventBus().Subscribe(new(event.EvtPeerConnectednessChanged))
 	require.NoError(t, err)

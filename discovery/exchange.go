@@ -39,8 +39,8 @@ type exchanged struct {
 	err error
 }
 
-// exchange asks one neighbour for peers, if there is one to ask, and reports whether an exchange runs. Its outcome arrives on
-// exchanges.
+// exchange starts a peer exchange with one neighbour, if any is available, and reports whether an exchange is in
+// progress. The outcome is sent to c.exchanges.
 func (c *connector) exchange(ctx context.Context) (runs bool) {
 	if c.exchanging {
 		return true
@@ -85,13 +85,13 @@ func (c *connector) exchangeDelay() time.Duration {
 	return jitter(c.cfg.ExchangeInterval)
 }
 
-// answers reports whether id serves exchanges.
+// answers reports whether id serves the peer exchange protocol.
 func (c *connector) answers(id peer.ID) bool {
 	supported, err := c.host.Peerstore().FirstSupportedProtocol(id, PeersProtocol(c.cfg.Network))
 	return err == nil && supported != "" && !c.mayBeReader(id)
 }
 
-// ask is the asking side of an exchange.
+// ask runs the client side of a peer exchange with id.
 func (c *connector) ask(ctx context.Context, id peer.ID) error {
 	ctx, cancel := context.WithTimeout(network.WithAllowLimitedConn(network.WithNoDial(ctx, "exchange"), "exchange"), exchangeTimeout)
 	defer cancel()
@@ -125,7 +125,7 @@ func (c *connector) asking(ctx context.Context, s network.Stream) error {
 	if _, err := s.Write(appendWant(nil, w)); err != nil {
 		return fmt.Errorf("requesting records: %w", err)
 	}
-	_ = s.CloseWrite() // it fails when the whole answer has come already
+	_ = s.CloseWrite() // fails harmlessly if the whole response has already arrived
 	records, err := readRecords(s, offered, w)
 	away := !manet.IsIPLoopback(s.Conn().RemoteMultiaddr())
 	c.do(ctx, func() {
@@ -153,7 +153,7 @@ func (c *connector) noteRecord(r signedRecord, away bool) {
 	}
 }
 
-// accept is the handler of streams that others open.
+// accept handles an inbound peer exchange stream.
 func (c *connector) accept(s network.Stream) {
 	select {
 	case c.streams <- s:
@@ -233,7 +233,7 @@ func (c *connector) serving(ctx context.Context, s network.Stream) error {
 		}
 	}
 	if len(wanted) == 0 {
-		return nil // the asker has closed its side
+		return nil // the requester has closed its side
 	}
 	if _, err := s.Write(appendRecords(nil, wanted)); err != nil {
 		return fmt.Errorf("sending records: %w", err)
@@ -282,7 +282,8 @@ func (t *candidates) near(now time.Time, links links) {
 	}
 }
 
-// serve reports whether c may be served once more now, and counts it. Source: the generic cell rate algorithm.
+// serve reports whether the rate limit allows another request from c, and counts it if so. It uses the generic cell
+// rate algorithm.
 func (c *candidate) serve(now time.Time) bool {
 	due := c.served
 	if due.Before(now) {
@@ -382,7 +383,7 @@ func (t *candidates) answered(offered []entry, now time.Time) {
 	t.pulled(pulled, now)
 }
 
-// byKey finds candidates as entries name them.
+// byKey indexes the candidates by the short keys that offers use.
 func (t *candidates) byKey() map[[8]byte]*candidate {
 	keys := make(map[[8]byte]*candidate, len(t.byPeer))
 	for id, c := range t.byPeer {

@@ -20,13 +20,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// exchanging runs on h all of discovery but the DHT.
+// exchanging runs discovery on h without the DHT.
 func (c *cluster) exchanging(h host.Host, remembered ...Remembered) *node {
 	c.t.Helper()
 	return c.waking(h, nil, remembered...)
 }
 
-// waking is exchanging with somebody to wake.
+// waking is like exchanging, and passes the connector a wake channel.
 func (c *cluster) waking(h host.Host, wake chan struct{}, remembered ...Remembered) *node {
 	c.t.Helper()
 	cfg := DefaultConfig()
@@ -34,7 +34,7 @@ func (c *cluster) waking(h host.Host, wake chan struct{}, remembered ...Remember
 	return c.configured(h, cfg, wake, remembered...)
 }
 
-// configured is waking with this configuration.
+// configured is like waking, with the given configuration.
 func (c *cluster) configured(h host.Host, cfg Config, wake chan struct{}, remembered ...Remembered) *node {
 	c.t.Helper()
 	d, err := New(h, cfg)
@@ -100,14 +100,14 @@ func TestAStarOfHostsBecomesARandomGraphByExchangesAlone(t *testing.T) {
 	})
 }
 
-// Bytes of stream, a few packets' headers beside them.
-func TestAnExchangeBetweenThoseWhoKnowEachOthersPeersIsSmall(t *testing.T) {
+// The test counts stream bytes only. A few packet headers come on top.
+func TestExchangeWithoutNewPeersIsSmall(t *testing.T) {
 	require.Equal(t, 289, maxOffer)
 	offer := appendOffer(nil, make([]entry, offerSize))
 	require.LessOrEqual(t, 1+len(offer)+len(appendWant(nil, 0)), 300, "10 B/s with two in a mean pause of 45 s, and headers")
 }
 
-func TestAPartitionOfSixForASeventyFiveSecondsMendsWithinTen(t *testing.T) {
+func TestSixNodesReconnectWithin10sAfter75sPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.start(6)
@@ -138,7 +138,7 @@ func TestTenNodesRestartOneByOneWithoutTheirBootstrapAndFindEachOther(t *testing
 		c.nodes[0].close()
 		old := c.nodes[1:]
 		memories := make([][]Remembered, len(old))
-		for i, n := range old { // all are down at once, and know of each other from before
+		for i, n := range old { // stop all nodes together, keeping their peer caches
 			memories[i] = n.found.Remembered(t.Context())
 			require.NotEmpty(t, memories[i])
 			n.close()
@@ -159,7 +159,7 @@ func TestTenNodesRestartOneByOneWithoutTheirBootstrapAndFindEachOther(t *testing
 	})
 }
 
-// hostile answers exchanges with reply.
+// hostile makes h respond to peer exchange requests by calling reply.
 func hostile(h host.Host, reply func(s network.Stream)) {
 	h.SetStreamHandler(PeersProtocol("test"), func(s network.Stream) {
 		var ask [1]byte
@@ -170,7 +170,7 @@ func hostile(h host.Host, reply func(s network.Stream)) {
 	})
 }
 
-func TestAnswersThatBreakARuleAreCountedAndTakenNoFurther(t *testing.T) {
+func TestInvalidResponsesAreCountedAndDiscarded(t *testing.T) {
 	_, stranger := newPeer(t)
 	for name, reply := range map[string]func(s network.Stream){
 		"too many peers": func(s network.Stream) { s.Write([]byte{offerSize + 1}) },
@@ -242,7 +242,7 @@ func TestAPeerThatAsksTooOftenIsRefused(t *testing.T) {
 
 func halves(ip net.IP) int { return int(ip[len(ip)-1]) % 2 }
 
-func TestAddressesOfThisMachineAreNotTakenFromElsewhere(t *testing.T) {
+func TestLoopbackAddressesFromRemotePeersAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		key, id := newPeer(t)
@@ -264,7 +264,7 @@ func TestAddressesOfThisMachineAreNotTakenFromElsewhere(t *testing.T) {
 	})
 }
 
-func TestANeighbourThatLeavesTheNetworkButNotTheHostIsNoLongerChosen(t *testing.T) {
+func TestNeighbourThatLeavesButStaysConnectedIsNoLongerChosen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, o := c.exchanging(c.host(0)), c.exchanging(c.host(1))
@@ -286,7 +286,7 @@ func TestAHostOfAnotherNetworkIsNotDialledInATightLoop(t *testing.T) {
 		c := newCluster(t)
 		n, stranger := c.exchanging(c.host(0)), c.host(1)
 		stranger.Network().Notify(&network.NotifyBundle{ConnectedF: func(_ network.Network, conn network.Conn) {
-			time.AfterFunc(100*time.Millisecond, func() { conn.Close() }) // it has heard what n speaks
+			time.AfterFunc(100*time.Millisecond, func() { conn.Close() }) // after identify has completed
 		}})
 		n.found.Add(peer.AddrInfo{ID: stranger.ID(), Addrs: stranger.Addrs()})
 		time.Sleep(10 * time.Minute)
@@ -295,7 +295,7 @@ func TestAHostOfAnotherNetworkIsNotDialledInATightLoop(t *testing.T) {
 	})
 }
 
-func TestARecordTooLongToBeToldOnIsCountedAndNotTold(t *testing.T) {
+func TestOversizedRecordIsCountedAndNotForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.exchanging(c.host(0))
@@ -316,7 +316,7 @@ func TestARecordTooLongToBeToldOnIsCountedAndNotTold(t *testing.T) {
 	})
 }
 
-func TestAPeerThatOpensStreamsAndSaysNothingLeavesRoomForOthers(t *testing.T) {
+func TestIdleStreamsOfOnePeerDoNotBlockOtherPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.exchanging(c.host(0))
@@ -325,7 +325,7 @@ func TestAPeerThatOpensStreamsAndSaysNothingLeavesRoomForOthers(t *testing.T) {
 			for range streams {
 				s, err := h.NewStream(t.Context(), n.ID(), PeersProtocol("test"))
 				require.NoError(t, err)
-				_, err = s.Write(nil) // the protocol's name, and no question
+				_, err = s.Write(nil) // negotiate the protocol, but send no request
 				require.NoError(t, err)
 			}
 			time.Sleep(time.Second)
@@ -346,7 +346,7 @@ func TestAPeerThatOpensStreamsAndSaysNothingLeavesRoomForOthers(t *testing.T) {
 	})
 }
 
-func TestDiscoveryEndsAtOnceThoughAPeerKeepsExchangesOpenAndSaysNothing(t *testing.T) {
+func TestDiscoveryStopsPromptlyDespiteStalledExchanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, silent := c.exchanging(c.host(0)), c.host(1)
@@ -359,7 +359,7 @@ func TestDiscoveryEndsAtOnceThoughAPeerKeepsExchangesOpenAndSaysNothing(t *testi
 		<-asked
 		s, err := silent.NewStream(t.Context(), n.ID(), PeersProtocol("test"))
 		require.NoError(t, err)
-		_, err = s.Write(nil) // the protocol's name, and no question
+		_, err = s.Write(nil) // negotiate the protocol, but send no request
 		require.NoError(t, err)
 		within(t, time.Second, "it is served", func() bool { return n.found.connector.Load().serves.Load() == 1 })
 		stopped := time.Now()
@@ -368,7 +368,7 @@ func TestDiscoveryEndsAtOnceThoughAPeerKeepsExchangesOpenAndSaysNothing(t *testi
 	})
 }
 
-func TestAFarPeersOwnRecordDoesNotLeadToThisMachine(t *testing.T) {
+func TestLoopbackAddressInRemotePeersOwnRecordIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.exchanging(c.host(0))

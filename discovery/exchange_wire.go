@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// offerSize is how many peers one answer names at most; the bits of its want word say which records are wanted.
+	// offerSize is the maximum number of peers in one offer. A want has one bit for each.
 	offerSize = 16
 
-	// maxRecord bounds one signed record in bytes: 8 addresses of 60 bytes fit twice.
+	// maxRecord is the maximum size of a signed record in bytes: about twice what 8 addresses of 60 bytes need.
 	maxRecord = 1024
 
 	entrySize   = 8 + 8 + 2
 	maxOffer    = 1 + offerSize*entrySize
-	maxExchange = maxOffer + offerSize*(2+maxRecord) // bytes of one exchange each way, roughly
+	maxExchange = maxOffer + offerSize*(2+maxRecord) // approximate maximum bytes of one exchange in each direction
 )
 
 // PeersProtocol returns the protocol ID of network's peer exchange.
@@ -33,13 +33,13 @@ func PeersProtocol(network string) protocol.ID {
 	return protocol.ID(Rendezvous(network)) + "/peers/1.0.0"
 }
 
-// errExchange is wrapped by every error about what a peer sent.
+// errExchange is wrapped by every error caused by invalid data from a peer.
 var errExchange = errors.New("malformed exchange")
 
-// entry names a peer's record without carrying it.
+// entry identifies a peer's record in an offer.
 type entry struct {
 	key [8]byte // first bytes of SHA-256(peer id)
-	seq uint64  // of its record
+	seq uint64  // sequence number of the record
 	age time.Duration
 }
 
@@ -49,7 +49,7 @@ func keyOf(id peer.ID) (key [8]byte) {
 	return key
 }
 
-// appendOffer appends what an answer names; entries are at most offerSize.
+// appendOffer appends the encoding of an offer, which must have at most offerSize entries.
 func appendOffer(b []byte, entries []entry) []byte {
 	b = append(b, byte(len(entries)))
 	for _, e := range entries {
@@ -60,7 +60,7 @@ func appendOffer(b []byte, entries []entry) []byte {
 	return b
 }
 
-// readOffer reads what appendOffer made.
+// readOffer decodes an offer written by appendOffer.
 func readOffer(r io.Reader) ([]entry, error) {
 	var b [maxOffer]byte
 	if _, err := io.ReadFull(r, b[:1]); err != nil {
@@ -84,14 +84,14 @@ func readOffer(r io.Reader) ([]entry, error) {
 	return entries, nil
 }
 
-// want is a set of entries of one offer: bit i stands for the i-th.
+// want is the set of requested entries of an offer. Bit i stands for entry i.
 type want uint16
 
 func (w want) has(i int) bool { return w>>i&1 == 1 }
 
 func appendWant(b []byte, w want) []byte { return binary.BigEndian.AppendUint16(b, uint16(w)) }
 
-// readWant reads what appendWant made; it may name only the first offered.
+// readWant decodes a want written by appendWant. It fails if the want requests an entry that was not offered.
 func readWant(r io.Reader, offered int) (want, error) {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -104,7 +104,7 @@ func readWant(r io.Reader, offered int) (want, error) {
 	return w, nil
 }
 
-// appendRecords appends records, each at most maxRecord long.
+// appendRecords appends length-prefixed records. Each must be at most maxRecord bytes long.
 func appendRecords(b []byte, records [][]byte) []byte {
 	for _, r := range records {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(r)))
@@ -113,8 +113,8 @@ func appendRecords(b []byte, records [][]byte) []byte {
 	return b
 }
 
-// readRecords reads the records that w names, verifies each, and sees that it is the one that was offered. What came before
-// an error is returned with it.
+// readRecords reads the records that w requested, and checks that each is validly signed and matches its offer. On an
+// error it also returns the records read so far.
 func readRecords(r io.Reader, offered []entry, w want) ([]signedRecord, error) {
 	var records []signedRecord
 	for i, e := range offered {
@@ -145,7 +145,7 @@ func readRecords(r io.Reader, offered []entry, w want) ([]signedRecord, error) {
 	return records, nil
 }
 
-// signedRecord is a libp2p peer record that its peer signed.
+// signedRecord is a libp2p peer record, signed by the peer that it describes.
 type signedRecord struct {
 	bytes []byte
 	id    peer.ID
@@ -153,7 +153,8 @@ type signedRecord struct {
 	addrs []ma.Multiaddr // at most maxRecordAddrs, each at most maxAddrBytes
 }
 
-// verifyRecord checks the envelope's signature, that the peer itself signed, and that there is an address.
+// verifyRecord checks that the envelope is validly signed by the peer that it describes, and that the record has an
+// address.
 func verifyRecord(b []byte) (signedRecord, error) {
 	if len(b) > maxRecord {
 		return signedRecord{}, fmt.Errorf("%w: a record has %d bytes, the limit is %d", errExchange, len(b), maxRecord)

@@ -23,7 +23,7 @@ func seal(t *testing.T, key crypto.PrivKey, r *peer.PeerRecord) []byte {
 	return b
 }
 
-func TestTheBytesOfAnExchange(t *testing.T) {
+func TestExchangeWireEncoding(t *testing.T) {
 	offer := appendOffer(nil, []entry{{key: keyOf("a"), seq: 0x0102030405060708, age: 90 * time.Second}, {key: keyOf("b"), seq: 2, age: time.Hour * 24 * 365}})
 	require.Equal(t, "02"+
 		"ca978112ca1bbdca"+"0102030405060708"+"005a"+
@@ -36,7 +36,7 @@ func TestTheBytesOfAnExchange(t *testing.T) {
 	require.Equal(t, "0002"+"6869"+"0000", hex.EncodeToString(appendRecords(nil, [][]byte{[]byte("hi"), nil})))
 }
 
-func TestAWantOfWhatWasNotOfferedIsMalformed(t *testing.T) {
+func TestRequestForUnofferedRecordIsMalformed(t *testing.T) {
 	_, err := readWant(bytes.NewReader([]byte{0, 4}), 2)
 	require.ErrorIs(t, err, errExchange)
 	w, err := readWant(bytes.NewReader([]byte{0, 3}), 2)
@@ -44,7 +44,7 @@ func TestAWantOfWhatWasNotOfferedIsMalformed(t *testing.T) {
 	require.True(t, w.has(0) && w.has(1) && !w.has(2))
 }
 
-func TestEveryNetworkOfAHostHasAPlaceAmongItsAddresses(t *testing.T) {
+func TestBoundAddrsKeepsAnAddressForEachNetworkOfAHost(t *testing.T) {
 	ips := func(first string, containers int, last ...string) (addrs []ma.Multiaddr) {
 		all := []string{first}
 		for i := range containers {
@@ -57,7 +57,7 @@ func TestEveryNetworkOfAHostHasAPlaceAmongItsAddresses(t *testing.T) {
 	}
 	relayed := ma.StringCast("/ip4/203.0.113.9/tcp/4747/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp/p2p-circuit")
 	for _, containers := range []int{0, 3, 14} {
-		addrs := append(ips("127.0.0.1", containers, "172.105.0.7", "192.168.1.50"), relayed) // sorted, as libp2p signs them
+		addrs := append(ips("127.0.0.1", containers, "172.105.0.7", "192.168.1.50"), relayed) // sorted, as in a record signed by libp2p
 		bounded := boundAddrs(addrs)
 		require.Len(t, bounded, min(len(addrs), maxRecordAddrs))
 		for _, a := range []string{"/ip4/127.0.0.1/tcp/4747", "/ip4/172.105.0.7/tcp/4747", "/ip4/192.168.1.50/tcp/4747", relayed.String()} {
@@ -66,7 +66,8 @@ func TestEveryNetworkOfAHostHasAPlaceAmongItsAddresses(t *testing.T) {
 	}
 }
 
-// Whatever a peer sends, reading it allocates little and does not panic, and what is read as an offer is written as it was.
+// FuzzReadExchange checks that decoding any input allocates little and does not panic, and that a decoded offer encodes
+// to the same bytes.
 func FuzzReadExchange(f *testing.F) {
 	f.Add(appendOffer(nil, []entry{{seq: 1}}))
 	f.Add([]byte{17})

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxFrame bounds a message of the DHT, in bytes: its largest here names sampleSize records and bucketSize peers.
+	// maxFrame is the maximum size of a DHT message in bytes. The largest valid one lists sampleSize records and
+	// bucketSize peers.
 	maxFrame = 16 << 10
 	// maxPeerAddrs bounds the bytes of addresses listed per peer: 8 relayed addresses, or 50 IPv4 addresses.
 	maxPeerAddrs = 600
@@ -25,7 +26,7 @@ var errFrame = errors.New("DHT message is too long")
 func fitting(addrs []ma.Multiaddr) []ma.Multiaddr {
 	free := maxPeerAddrs
 	return ma.FilterAddrs(addrs, func(a ma.Multiaddr) bool {
-		size := len(a.Bytes()) + 3 // with its tag and length
+		size := len(a.Bytes()) + 3 // including the protobuf tag and length
 		if size > free {
 			return false
 		}
@@ -39,7 +40,7 @@ func fitting(addrs []ma.Multiaddr) []ma.Multiaddr {
 // That limit is a constant in go-libp2p.
 type frameHost struct {
 	host.Host
-	refused *atomic.Uint64 // messages
+	refused *atomic.Uint64 // counts oversized messages
 }
 
 func (h frameHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
@@ -54,13 +55,13 @@ func (h frameHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID)
 	return &frameStream{Stream: s, refused: h.refused}, nil
 }
 
-// frameStream reads messages that each begin with their length, an unsigned varint. Its reader must take no more bytes at one time
-// than it needs to know the length, as that of the DHT does.
+// frameStream rejects oversized messages on a stream of varint-prefixed messages. Its reader must read each length
+// prefix without reading ahead, as the DHT's reader does.
 type frameStream struct {
 	network.Stream
 	refused *atomic.Uint64
-	left    int // bytes of the message that are still to come
-	length  int // of the next, as far as it was read
+	left    int // unread bytes of the current message
+	length  int // partly decoded length of the next message
 	shift   int
 }
 

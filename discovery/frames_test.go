@@ -23,7 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// written is a stream on which a peer wrote something.
+// written is a fake stream that reads from Reader and records whether it was reset.
 type written struct {
 	network.Stream
 	io.Reader
@@ -63,7 +63,7 @@ func TestMessagesPassUntilOneIsTooLong(t *testing.T) {
 	}
 }
 
-func TestTheLargestAnswerFitsWhateverPeersSayOfThemselves(t *testing.T) {
+func TestLargestDHTResponseFitsWhateverAddressesPeersAdvertise(t *testing.T) {
 	g := &dhtHost{Host: loopbackHost(t)}
 	r := newRecords(g.ID(), []byte("key"))
 	var peers []peer.ID
@@ -85,12 +85,12 @@ func TestTheLargestAnswerFitsWhateverPeersSayOfThemselves(t *testing.T) {
 	require.Greater(t, proto.Size(answer), maxFrame/2)
 }
 
-func TestALengthWithoutEndIsRefused(t *testing.T) {
+func TestUnterminatedLengthPrefixIsRejected(t *testing.T) {
 	s := &frameStream{}
 	require.False(t, s.follow([]byte{0x80, 0x80, 0x80, 0x80, 0x80}))
 }
 
-func TestThePeerThatPromisesTheDHTTooMuchIsCutOff(t *testing.T) {
+func TestOversizedDHTMessageResetsTheStream(t *testing.T) {
 	h, hostile := loopbackHost(t), loopbackHost(t)
 	d, stop := run(t, h, localConfig())
 	defer stop()

@@ -26,7 +26,7 @@ import (
 // browse is browseMDNS.
 type browse func(ctx context.Context, service, domain string, entries chan<- *zeroconf.ServiceEntry, opts ...zeroconf.ClientOption) error
 
-// announce is announceMDNS: it answers questions for service with addrs until stop is called.
+// announce is the type of announceMDNS, which answers mDNS queries for service with addrs until stop is called.
 type announce func(service string, addrs []ma.Multiaddr) (stop func(), err error)
 
 const (
@@ -82,8 +82,8 @@ func (d *Discovery) mdnsShouldAsk() bool {
 	return rand.Int64N(d.count.candidates.Load()+1) < mdnsAskers
 }
 
-// mdnsAnswer answers others' questions with the addresses that this node has at the time, until ctx is done. A machine without a
-// usable interface may get one later, so a start that fails is tried again.
+// mdnsAnswer answers mDNS queries with this node's current addresses until ctx is done. It retries if it cannot start,
+// because a machine without a usable interface may get one later.
 func (d *Discovery) mdnsAnswer(ctx context.Context) {
 	retry := backoff{first: eagerRetry, most: maxMDNSRetry}
 	for ctx.Err() == nil {
@@ -109,9 +109,10 @@ func (d *Discovery) mdnsAnswer(ctx context.Context) {
 	}
 }
 
-// mdnsAddrs are the addresses of this node, with its id, that others on a link may dial: one at least, in a fixed order.
+// mdnsAddrs returns the addresses, with this node's ID, that peers on the local network can dial. It returns at least
+// one, in a fixed order.
 func (d *Discovery) mdnsAddrs() ([]ma.Multiaddr, error) {
-	listening := ma.FilterAddrs(d.host.Network().ListenAddresses(), manet.IsThinWaist) // relays are of no use on a link, and its packets are small
+	listening := ma.FilterAddrs(d.host.Network().ListenAddresses(), manet.IsThinWaist) // relayed addresses are useless locally, and mDNS packets are small
 	if len(listening) == 0 {
 		return nil, errors.New("the host listens on no IP address")
 	}
@@ -148,7 +149,7 @@ func browseMDNS(ctx context.Context, service, domain string, entries chan<- *zer
 	return zeroconf.Browse(ctx, service, domain, entries, append(opts, zeroconf.SelectIfaces(interfaces))...)
 }
 
-// mdnsName is the name of a node's record, which the specification wants random, of 32 to 63 characters.
+// mdnsName returns a name for this node's mDNS record. The specification requires a random name of 32 to 63 characters.
 func mdnsName() string {
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
 	name := make([]byte, 40)
@@ -226,7 +227,7 @@ func (d *Discovery) takeEntries(entries <-chan *zeroconf.ServiceEntry, browsed <
 	}
 }
 
-// announced are the peers that texts of a record name.
+// announced returns the peers listed in the TXT strings of an mDNS record.
 func announced(texts []string) []peer.AddrInfo {
 	var addrs []ma.Multiaddr
 	for _, text := range texts {

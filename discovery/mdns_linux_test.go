@@ -16,8 +16,8 @@ import (
 
 const inNamespace = "P2PNODE_TEST_IN_NETWORK_NAMESPACE"
 
-// enterNamespace runs the calling test again, in a network namespace of its own, and reports whether this is that run. What
-// the test sends then reaches nobody's network.
+// enterNamespace reruns the calling test in a new network namespace, so that its packets reach no real network. It
+// reports whether the caller is that rerun.
 func enterNamespace(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(inNamespace) == "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhoHasEnoughNeighboursAsksTheLinkSeldom(t *testing.T) {
+func TestNodeWithEnoughNeighboursRarelyQueriesMDNS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asking, asked atomic.Int32
 		d := &Discovery{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}
@@ -70,7 +70,7 @@ func TestWhoHasEnoughNeighboursAsksTheLinkSeldom(t *testing.T) {
 	})
 }
 
-func TestOfManyWhoLackNothingFewAskTheLink(t *testing.T) {
+func TestFewOfManyWellConnectedNodesQueryMDNS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const nodes, hours = 128, 75
 		var asked atomic.Int32
@@ -90,17 +90,18 @@ func TestOfManyWhoLackNothingFewAskTheLink(t *testing.T) {
 			all.Go(func() { d.mdnsLoop(ctx, nil) })
 		}
 		all.Wait()
-		// A pause is three quarters of the interval on average, so 400 are due, with a standard deviation of 20.
+		// The mean delay is three quarters of the interval, so 400 queries are expected, with a standard deviation of
+		// 20.
 		require.InDelta(t, mdnsAskers*hours*4/3, asked.Load(), 6*20)
 	})
 }
 
-func TestAskingTheLinkEndsHoweverManyAnswer(t *testing.T) {
+func TestMDNSQueryEndsDespiteFloodOfResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &Discovery{cfg: DefaultConfig(), log: slog.New(slog.DiscardHandler)}
 		d.browse = func(ctx context.Context, _, _ string, entries chan<- *zeroconf.ServiceEntry, _ ...zeroconf.ClientOption) error {
 			<-ctx.Done()
-			for range 2000 { // one packet has room for more
+			for range 2000 { // a single packet can hold more than this
 				entries <- new(zeroconf.ServiceEntry)
 			}
 			return nil
@@ -109,7 +110,7 @@ func TestAskingTheLinkEndsHoweverManyAnswer(t *testing.T) {
 	})
 }
 
-func TestTheLinkIsToldTheAddressesThatANodeHasNow(t *testing.T) {
+func TestMDNSAdvertisesCurrentAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newCluster(t).host(0)
 		cfg := DefaultConfig()

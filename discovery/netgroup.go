@@ -46,7 +46,7 @@ func groupOfIP(ip netip.Addr) string {
 	}
 	prefix, err := ip.WithZone("").Prefix(bits)
 	if err != nil {
-		panic("discovery: " + err.Error()) // bits fit every address
+		panic("discovery: " + err.Error()) // unreachable: the prefix length is valid for the address
 	}
 	return prefix.String()
 }

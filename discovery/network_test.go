@@ -24,15 +24,15 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
-// cluster is some nodes on a simulated network in virtual time: QUIC, 10 ms each way.
+// cluster is a set of nodes on a simulated network in virtual time: QUIC, 10 ms each way.
 type cluster struct {
 	t     *testing.T
 	net   *quicnet.Network
-	split atomic.Pointer[func(ip net.IP) int] // packets pass only within one part
+	split atomic.Pointer[func(ip net.IP) int] // maps an address to its partition; packets do not cross partitions
 	nodes []*node
 }
 
-// node is a host with discovery on it.
+// node is a host that runs discovery.
 type node struct {
 	host.Host
 	found *Discovery
@@ -58,7 +58,7 @@ func (c *cluster) host(i int, more ...libp2p.Option) host.Host {
 	return c.hostOf(key, i, more...)
 }
 
-// hostOf is host for a node with this key.
+// hostOf is like host, with the given key.
 func (c *cluster) hostOf(key crypto.PrivKey, i int, more ...libp2p.Option) host.Host {
 	c.t.Helper()
 	keepDialling := libp2p.UDPBlackHoleSuccessCounter(nil) // otherwise many failed dials stop all later ones
@@ -76,7 +76,7 @@ func newPeer(t *testing.T) (crypto.PrivKey, peer.ID) {
 	return key, id
 }
 
-// discover runs discovery for network on h until the node's stop.
+// discover runs discovery for network on h until the node's stop function is called.
 func (c *cluster) discover(h host.Host, network string) *node {
 	c.t.Helper()
 	cfg := DefaultConfig()
@@ -116,7 +116,7 @@ func (c *cluster) start(n int, more ...func() libp2p.Option) {
 
 func (n *node) close() { n.stop(); n.Host.Close() }
 
-// degree is how many of nodes n is connected to.
+// degree returns how many of nodes n is connected to.
 func (n *node) degree(nodes []*node) int {
 	degree := 0
 	for _, o := range nodes {
@@ -127,7 +127,7 @@ func (n *node) degree(nodes []*node) int {
 	return degree
 }
 
-// connected reports whether nodes are one component and each has at least least neighbours among them.
+// connected reports whether nodes form one connected component in which each has least or more neighbours.
 func connected(nodes []*node, least int) bool {
 	reached := map[peer.ID]bool{nodes[0].ID(): true}
 	for queue := nodes[:1]; len(queue) > 0; queue = queue[1:] {
@@ -158,7 +158,7 @@ func within(t *testing.T, limit time.Duration, what string, cond func() bool) {
 	}
 }
 
-func TestNodesFromOneAddressBecomeOneNetworkThatOutlivesIt(t *testing.T) {
+func TestNodesFormOneNetworkThatOutlivesTheBootstrapPeer(t *testing.T) {
 	for _, size := range []int{2, 3, 10} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestNodesFromOneAddressBecomeOneNetworkThatOutlivesIt(t *testing.T) {
 	}
 }
 
-func TestCountersTellWhatWasDone(t *testing.T) {
+func TestCountersReflectDiscoveryActivity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		started := time.Now()
@@ -205,7 +205,7 @@ func TestCountersTellWhatWasDone(t *testing.T) {
 	})
 }
 
-// dhtBytes counts what hosts send over the DHT's streams.
+// dhtBytes counts the bytes sent on DHT streams.
 type dhtBytes struct {
 	metrics.Reporter
 	sent atomic.Int64
@@ -220,14 +220,14 @@ func (b *dhtBytes) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
 	}
 }
 
-func TestTheDHTIsSilentOnceANetworkStands(t *testing.T) {
+func TestDHTIsIdleOnceTheNetworkHasFormed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		var count dhtBytes
-		const size = 32 // more than fit a bucket are connected to the first node
+		const size = 32 // the first node has more peers than fit in a bucket
 		c.start(size, func() libp2p.Option { return libp2p.BandwidthReporter(&count) })
 		within(t, 15*time.Second, "one component", func() bool { return connected(c.nodes, 4) })
-		time.Sleep(time.Minute) // all have put their records
+		time.Sleep(time.Minute) // until all nodes have stored their records
 		synctest.Wait()
 		began := count.sent.Load()
 		require.NotZero(t, began)
@@ -278,7 +278,7 @@ func TestNodesWaitForAPeerAndJoinWhenItComes(t *testing.T) {
 	})
 }
 
-func TestAPartitionMends(t *testing.T) {
+func TestNodesReconnectAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := 50
@@ -334,7 +334,7 @@ func TestAddedPeersAreDialledWithoutTheDHT(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.discover(c.host(0), "test"), c.discover(c.host(1), "test")
-		a.found.Add(peer.AddrInfo{ID: a.ID(), Addrs: a.Addrs()}) // itself: ignored
+		a.found.Add(peer.AddrInfo{ID: a.ID(), Addrs: a.Addrs()}) // the node's own ID is ignored
 		a.found.Add(peer.AddrInfo{ID: b.ID(), Addrs: b.Addrs()})
 		within(t, 3*time.Second, "the dial succeeded", func() bool { return a.found.Counters().DialsOK == 1 })
 		require.Equal(t, 1, a.degree([]*node{b}))

@@ -50,7 +50,7 @@ func (d *Discovery) Remembered(ctx context.Context) []Remembered {
 	return nil
 }
 
-// restore makes r a candidate again.
+// restore adds a peer from the peer cache to the candidates.
 func (t *candidates) restore(r Remembered, now time.Time) {
 	if r.Info.ID == t.self || len(r.Info.Addrs) == 0 {
 		return
@@ -64,7 +64,7 @@ func (t *candidates) restore(r Remembered, now time.Time) {
 	c.due = now.Add(t.random(yield)) // the peer does not know that this node is back, so its dial need not be awaited
 }
 
-// remembered are the peers that restore may be given.
+// remembered returns the peers to store in the peer cache, for a later restore.
 func (t *candidates) remembered(now time.Time, links links) []Remembered {
 	var all []Remembered
 	for _, c := range t.sorted() {
@@ -75,7 +75,7 @@ func (t *candidates) remembered(now time.Time, links links) []Remembered {
 		case c.ours && links(c.id) != disconnected:
 			r.Alive = now
 		case c.ours && c.lostAt.IsZero():
-			r.Alive = c.heard // it has gone just now
+			r.Alive = c.heard // it disconnected just now
 		}
 		if c.failures > 0 {
 			r.Failed = c.failedAt

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	maxRecords     = 1024 // guess: enough to draw from, at most 1 MiB
+	maxRecords     = 1024 // guess: enough to sample from, and at most 1 MiB
 	maxRecordAddrs = 8    // a node on two interfaces with TCP and QUIC, over IPv4 and IPv6
 	maxAddrBytes   = 128  // a relayed address has two 40-byte ids
-	sampleSize     = 16   // per answer; a lookup asks several nodes and needs 8 neighbours in all
+	sampleSize     = 16   // records per response; a lookup queries several nodes and needs 8 neighbours in total
 )
 
 var errForeignKey = errors.New("this DHT stores records only for its own rendezvous key")

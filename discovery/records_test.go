@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRecordsServeOneKey(t *testing.T) {
+func TestRecordStoreServesOnlyItsOwnKey(t *testing.T) {
 	r := newRecords("self", []byte("key"))
 	require.ErrorIs(t, r.add([]byte("other"), info("a", 1)), errForeignKey)
 	require.NoError(t, r.add([]byte("key"), info("a", 1)))
@@ -57,7 +57,7 @@ func TestRecordsAreBoundedInNumberAndSize(t *testing.T) {
 	require.Equal(t, many.Addrs[1:1+maxRecordAddrs], r.byPeer["many"].addrs)
 }
 
-func TestFullRecordsDropExpiredOnesFirst(t *testing.T) {
+func TestFullRecordStoreEvictsExpiredRecordsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecords("self", []byte("key"))
 		for i := range maxRecords / 2 {
@@ -78,7 +78,7 @@ func TestEveryRecordIsInSomeSample(t *testing.T) {
 		require.NoError(t, r.add([]byte("key"), info(fmt.Sprint(i), 1)))
 	}
 	seen := map[peer.ID]bool{}
-	for range 200 { // a record is missed by all with a chance of 0.75^200
+	for range 200 { // the probability that all samples miss a given record is 0.75^200
 		got := r.sample([]byte("key"))
 		require.Len(t, got, sampleSize)
 		for _, p := range got {

@@ -51,7 +51,7 @@ func (b *backoff) next() time.Duration {
 
 func (b *backoff) reset() { b.now = 0 }
 
-// jitter returns a random duration between a half of d and d.
+// jitter returns a random duration between d/2 and d.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
 
 // sleep waits for d, but for at most least after a wake. It reports whether it was woken; the caller checks ctx.

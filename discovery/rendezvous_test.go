@@ -13,7 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakeRouter notes when it was asked. A test reads its fields while the bubble is at rest and changes them by set.
+// fakeRouter records the times of its calls. Tests read its fields while all goroutines are blocked, and change them
+// with set.
 type fakeRouter struct {
 	mu         sync.Mutex
 	peers      int
@@ -49,7 +50,7 @@ func (r *fakeRouter) find(_ context.Context, found func(peer.AddrInfo)) error {
 	return r.failing
 }
 
-// loops runs both rendezvous loops over r in a bubble, with d for its configuration and counts.
+// loops runs the advertise and lookup loops on r in virtual time. d holds their configuration and counters.
 func loops(t *testing.T, r *fakeRouter, test func(t *testing.T, d *Discovery, wake func())) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := DefaultConfig()
@@ -76,7 +77,7 @@ func loops(t *testing.T, r *fakeRouter, test func(t *testing.T, d *Discovery, wa
 
 func after(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
-// longestGap returns the longest pause between two of times.
+// longestGap returns the longest interval between consecutive times.
 func longestGap(times []time.Time) time.Duration {
 	var longest time.Duration
 	for i := 1; i < len(times); i++ {
@@ -85,7 +86,7 @@ func longestGap(times []time.Time) time.Duration {
 	return longest
 }
 
-func TestTheRecordIsRenewedLongBeforeItExpiresForSevenDays(t *testing.T) {
+func TestRecordIsRenewedWellBeforeExpiryOverSevenDays(t *testing.T) {
 	r := &fakeRouter{peers: 1}
 	loops(t, r, func(t *testing.T, d *Discovery, _ func()) {
 		started := time.Now()
@@ -141,13 +142,13 @@ func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.
 	})
 }
 
-func TestBothLoopsWaitForARoutingTable(t *testing.T) {
+func TestAdvertiseAndLookupWaitForNonEmptyRoutingTable(t *testing.T) {
 	r := &fakeRouter{}
 	loops(t, r, func(t *testing.T, _ *Discovery, wake func()) {
 		after(time.Hour)
 		require.Empty(t, r.advertised)
 		require.Empty(t, r.lookedUp)
-		wake() // a peer was identified; the table gets it a moment later
+		wake() // a peer was identified, and enters the routing table a moment later
 		after(tableRetry / 4)
 		r.set(func() { r.peers = 1 })
 		after(3*tableRetry + lookupDelay)
@@ -157,7 +158,7 @@ func TestBothLoopsWaitForARoutingTable(t *testing.T) {
 	})
 }
 
-func TestAnEmptyRoutingTableIsNoticedWithoutAWake(t *testing.T) {
+func TestEmptyRoutingTableIsPolledWithoutAWakeup(t *testing.T) {
 	r := &fakeRouter{}
 	loops(t, r, func(t *testing.T, _ *Discovery, _ func()) {
 		after(time.Hour)
@@ -187,7 +188,7 @@ func TestAnAdvertisementThatFailsIsTriedAgainSoon(t *testing.T) {
 	})
 }
 
-func TestWakesDoNotMakeALoopSpin(t *testing.T) {
+func TestFrequentWakeupsDoNotCauseABusyLoop(t *testing.T) {
 	r := &fakeRouter{peers: 1}
 	loops(t, r, func(t *testing.T, _ *Discovery, wake func()) {
 		for range 10_000 {

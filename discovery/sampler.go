@@ -6,20 +6,20 @@ import (
 	"math/rand/v2"
 )
 
-// sampler keeps one of all peers that it is ever given: that of the smallest keyed hash, so that being named often does not
-// help. Source: Brahms (see view), after Broder et al., "Min-wise independent permutations", 2000.
+// sampler selects one of all the peers that it observes: the one with the smallest keyed hash, so that being advertised
+// often gives no advantage. Source: Brahms (see view), after Broder et al., "Min-wise independent permutations", 2000.
 //
-// It hashes the group first and the peer second: each group is as likely, then each peer in it. So identities of one
-// prefix, however many, are one among the prefixes. Where nodes are spread unevenly those of small groups are drawn more
-// often; the connection manager bounds what that costs them.
+// It compares the hash of the network group first and that of the peer second, so all groups are equally likely, and so
+// are all peers within a group. Any number of identities in one IP prefix thus count as one. If nodes are spread
+// unevenly, those in small groups are selected more often; the connection manager bounds the cost to them.
 type sampler struct {
 	key         [16]byte // secret: an attacker that knew it could generate a winning identity
 	held        bool
 	seat        seat
-	group, peer uint64 // hashes of what is held
+	group, peer uint64 // hashes of the selected peer's group and ID
 }
 
-// reset forgets what is held, under a new key.
+// reset clears the selection and draws a new key.
 func (s *sampler) reset(rng *rand.Rand) {
 	*s = sampler{}
 	binary.BigEndian.PutUint64(s.key[:8], rng.Uint64())

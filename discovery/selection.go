@@ -145,7 +145,7 @@ func (t *candidates) untried(c *candidate, now time.Time) bool {
 // satisfied reports whether this node has chosen enough neighbours.
 func (t *candidates) satisfied() bool { return t.chosen() >= t.choices }
 
-// chosen counts the neighbours of this node's own choice, and those being dialled.
+// chosen counts the neighbours that this node chose, and the candidates being dialled.
 func (t *candidates) chosen() int {
 	n := 0
 	for _, c := range t.order {
@@ -156,7 +156,7 @@ func (t *candidates) chosen() int {
 	return n
 }
 
-// adopt chooses outbound neighbours while too few are chosen, or those of too few groups.
+// adopt marks existing outbound neighbours as chosen while there are too few chosen ones, or they span too few groups.
 func (t *candidates) adopt(now time.Time, links links) {
 	groups := t.groups()
 	lacking := t.choices - t.chosen()
@@ -192,7 +192,7 @@ func (t *candidates) next(n int, now time.Time, links links, fit func(*candidate
 	return t.take(t.best(due, n))
 }
 
-// dialable reports whether a dial of c would make sense, were it due.
+// dialable reports whether c has an address and is neither connected nor being dialled. It ignores the backoff.
 func (c *candidate) dialable(links links) bool {
 	return !c.dialing && len(c.signed)+len(c.unsigned) > 0 && links(c.id) == disconnected
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// door refuses the connections of others while host has most.
+// door is a connection gater that rejects inbound connections while host is at its limit, most.
 type door struct {
 	*conngater.BasicConnectionGater
 	host host.Host
@@ -26,7 +26,7 @@ func (d *door) InterceptSecured(dir network.Direction, _ peer.ID, _ network.Conn
 	return dir == network.DirOutbound || len(d.host.Network().Peers()) < d.most
 }
 
-func TestNewcomersWhoKnowAFullHostAloneFindTheOthers(t *testing.T) {
+func TestNewNodesFindEachOtherThroughAFullBootstrapHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most, newcomers = 4, 20
 		c := newCluster(t)
@@ -41,14 +41,14 @@ func TestNewcomersWhoKnowAFullHostAloneFindTheOthers(t *testing.T) {
 		started := time.Now()
 		ctx, cancel := context.WithCancel(t.Context())
 		var dialing sync.WaitGroup
-		defer dialing.Wait() // who was found by all before it chose any itself goes on
+		defer dialing.Wait() // a node with only inbound neighbours keeps dialling until it is cancelled
 		defer cancel()
 		for i := range newcomers {
 			n := c.exchanging(c.host(i + 1))
 			c.nodes = append(c.nodes, n)
-			dialing.Go(func() { // as a bootstrap dialer does
+			dialing.Go(func() { // imitates the bootstrap dialer
 				for ; !n.found.Enough() && ctx.Err() == nil; time.Sleep(time.Second) {
-					_ = n.Connect(ctx, known) // it may be full
+					_ = n.Connect(ctx, known) // fails while the host is full
 				}
 			})
 		}
@@ -58,8 +58,8 @@ func TestNewcomersWhoKnowAFullHostAloneFindTheOthers(t *testing.T) {
 
 		pinned := c.nodes[0]
 		full.ConnManager().Protect(pinned.ID(), "pinned")
-		pinned.ConnManager().Protect(full.ID(), "pinned") // else who opened the connection may spare it
-		// Once may not be enough: the host may be full, or have closed a connection that pinned still takes for open.
+		pinned.ConnManager().Protect(full.ID(), "pinned") // otherwise pinned may drop its own outbound connection
+		// Retry, because the host may be full, or may have closed a connection that pinned still considers open.
 		within(t, time.Minute, "it has a place", func() bool {
 			_ = pinned.Connect(context.Background(), known)
 			return full.Network().Connectedness(pinned.ID()) == network.Connected

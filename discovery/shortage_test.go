@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatIsLackingGoesByOwnChoiceToo(t *testing.T) {
+func TestShortageConsidersChosenNeighboursToo(t *testing.T) {
 	d := &Discovery{cfg: DefaultConfig()}
 	for _, c := range []struct {
 		neighbours, chosen int64
@@ -23,7 +23,7 @@ func TestWhatIsLackingGoesByOwnChoiceToo(t *testing.T) {
 	}
 }
 
-func TestTheConnectorWakesOthersWhenNeighboursComeAndGo(t *testing.T) {
+func TestConnectorSignalsWhenNeighboursConnectAndDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		wake := make(chan struct{}, 1)
@@ -51,7 +51,7 @@ func TestTheConnectorWakesOthersWhenNeighboursComeAndGo(t *testing.T) {
 		require.False(t, woken(), "nothing happens")
 		for _, o := range others[:5] {
 			o.close()
-			time.Sleep(time.Second) // for the packet that says so
+			time.Sleep(time.Second) // let the close packet arrive
 			require.True(t, woken(), "one went")
 		}
 		require.Equal(t, shortOfNeighbours, n.found.shortage())

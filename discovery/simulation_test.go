@@ -36,10 +36,10 @@ func TestAStarBecomesARandomGraph(t *testing.T) {
 	}
 }
 
-func TestTheNodesAtWhichLookUpsEndDoNotBecomeHubs(t *testing.T) {
+func TestNodesClosestToTheRendezvousDoNotBecomeHubs(t *testing.T) {
 	w := newWorld(t, 1)
 	nodes := w.spread(80)
-	for i, a := range nodes[1:] { // one after the other: the last ones are chosen by nobody, and are short of neighbours
+	for i, a := range nodes[1:] { // nodes join in sequence, so no node chooses the last ones and they are short of neighbours
 		w.connect(a, nodes[w.rng.IntN(i+1)])
 		w.run(time.Second)
 	}
@@ -66,7 +66,7 @@ func TestViewsFollowChurn(t *testing.T) {
 		w.connect(a, live[0])
 	}
 	w.run(5 * time.Minute)
-	for range 30 { // every minute 3 of 50 go and 3 come: twice the network in all, the first node with the first
+	for range 30 { // replace 3 of 50 nodes a minute, starting with the first node: about twice the network in total
 		for range 3 {
 			w.kill(live[0])
 			a := w.spread(1)[0]
@@ -84,7 +84,7 @@ func TestViewsFollowChurn(t *testing.T) {
 	require.Greater(t, views.mean, viewSize/2.0)
 	require.Less(t, views.deviation, 3*random.deviation, "new nodes are less well known: 1.6 to 2.5 times, depending on the seed")
 
-	for range 13 { // in strides: nothing else happens
+	for range 13 { // advance in large steps, since nothing else happens
 		w.run(time.Minute)
 		w.now = w.now.Add(staleAfter / 12)
 	}
@@ -95,9 +95,9 @@ func TestViewsFollowChurn(t *testing.T) {
 	}
 }
 
-// eclipse is a network of 25, and a node that remembers one of it, while ten times as many attackers from two prefixes fill
-// whatever of it they can reach: its table, its connections, its pushes, and each answer when it asks one of them. With claims
-// each attacker first names an address that it does not have, in a prefix that no other names.
+// eclipse builds a network of 25 honest nodes, and a victim that has one of them in its peer cache. Ten times as many
+// attackers from two IP prefixes flood the victim's table, connections, pushes and exchange responses. If claims is
+// set, each attacker first advertises a false address in a prefix of its own.
 func eclipse(t *testing.T, seed uint64, claims bool) (w *world, victim *actor, remembered *actor) {
 	w = newWorld(t, seed)
 	honest := w.spread(25)
@@ -123,7 +123,7 @@ func eclipse(t *testing.T, seed uint64, claims bool) (w *world, victim *actor, r
 	return w, victim, remembered
 }
 
-// friends counts the honest among ids.
+// friends counts the honest peers, and all peers, in has(a).
 func (w *world) friends(a *actor, has func(*actor) []peer.ID) (honest, all int) {
 	for _, id := range has(a) {
 		all++

@@ -22,24 +22,24 @@ import (
 //   - The paper probes samples. Here a failed dial removes a peer from the view and the samples, and a peer that no
 //     node has been connected to for staleAfter is neither offered nor accepted.
 const (
-	viewSize    = 32 // guess: the paper wants the cube root of the network's size, and this is enough for 32,768 nodes
+	viewSize    = 32 // guess: the paper uses the cube root of the network's size, so this suffices for 32,768 nodes
 	sampleCount = 32
 
-	pushShare   = 8 // seats per round for peers that asked this node
-	pullShare   = 6 // to what the asked peer knows; measured: TestAStarBecomesARandomGraph, larger ones cluster the views
-	sampleShare = 3 // to samples
+	pushShare   = 8 // view slots per round for peers that queried this node
+	pullShare   = 6 // for peers from responses; larger values cluster the views in TestAStarBecomesARandomGraph
+	sampleShare = 3 // for sampled peers
 
-	// maxPushes is how many pushes a round may bring: more, and the round takes none (the paper's "blocking"). An honest
-	// node brings one a round to one peer.
+	// maxPushes is the maximum number of pushes in a round. A round with more discards them all (the paper's
+	// "blocking"). An honest node sends one push per round, to one peer.
 	maxPushes = 14
 
-	// groupSeats is how many seats one group may have while there are others to take; groupPushes of them by pushes of one
-	// round.
+	// groupSeats is the maximum number of view slots for one network group while peers of other groups are available.
+	// groupPushes is how many of them the pushes of one round may fill.
 	groupSeats  = viewSize / 4
 	groupPushes = 2
 )
 
-// seat is a peer in a view, and where it is.
+// seat is an entry of the view: a peer and its network group.
 type seat struct {
 	id    peer.ID
 	group string
@@ -51,10 +51,10 @@ type view struct {
 	rng      *rand.Rand
 	members  []seat // at most viewSize
 	samplers []sampler
-	pushes   []seat // of this round
-	pushed   int    // how many there were, those without a seat in pushes too
-	pulls    []seat // of this round
-	blocked  uint64 // pushes of rounds that had too many
+	pushes   []seat // pushes of this round
+	pushed   int    // number of pushes in this round, including those not kept in pushes
+	pulls    []seat // peers pulled in this round
+	blocked  uint64 // pushes discarded because their round had too many
 }
 
 func newView(rng *rand.Rand) *view {
@@ -65,7 +65,7 @@ func newView(rng *rand.Rand) *view {
 	return v
 }
 
-// observe gives every sampler s to consider.
+// observe passes s to every sampler.
 func (v *view) observe(s seat) {
 	for i := range v.samplers {
 		v.samplers[i].observe(s)
@@ -84,7 +84,7 @@ func (v *view) refill(seats []seat) {
 	}
 }
 
-// push takes note that s itself came to this node.
+// push records that the peer s contacted this node itself.
 func (v *view) push(s seat) {
 	if v.pushed++; v.pushed <= maxPushes && !holds(v.pushes, s.id) {
 		v.pushes = append(v.pushes, s)
@@ -92,7 +92,7 @@ func (v *view) push(s seat) {
 	v.seat(s)
 }
 
-// pull takes note of what a peer answered that this node asked.
+// pull records the peers that a neighbour returned in response to this node's request.
 func (v *view) pull(answer []seat) {
 	for _, s := range answer {
 		if len(v.pulls) < 2*offerSize && !holds(v.pulls, s.id) {
@@ -102,7 +102,7 @@ func (v *view) pull(answer []seat) {
 	}
 }
 
-// seat gives s a seat at once while there are free ones: a node that begins can't wait for rounds.
+// seat adds s to the view immediately if there is a free slot, so that a starting node need not wait for rounds.
 func (v *view) seat(s seat) {
 	if len(v.members) < viewSize && !holds(v.members, s.id) {
 		v.members = append(v.members, s)
@@ -126,7 +126,7 @@ func (v *view) endRound() {
 	v.members, v.pushes, v.pulls, v.pushed = next, nil, nil, 0
 }
 
-// draw appends up to n of from to seats, at random, while these are at most viewSize with at most perGroup of one group.
+// draw appends up to n random entries of from to seats, keeping at most viewSize in total and perGroup per group.
 func (v *view) draw(seats, from []seat, n, perGroup int) []seat {
 	from = slices.Clone(from)
 	v.rng.Shuffle(len(from), func(i, j int) { from[i], from[j] = from[j], from[i] })
@@ -147,7 +147,7 @@ func (v *view) draw(seats, from []seat, n, perGroup int) []seat {
 	return seats
 }
 
-// samples are the peers that the samplers hold, each once.
+// samples returns the distinct peers that the samplers have selected.
 func (v *view) samples() []seat {
 	var all []seat
 	for _, s := range v.samplers {
@@ -158,8 +158,8 @@ func (v *view) samples() []seat {
 	return all
 }
 
-// drop forgets id, which is dead or no longer known. It reports whether samplers lost what they held: the owner then has all
-// it knows observed again.
+// drop removes id, which is dead or no longer known. It reports whether a sampler lost its selection, in which case the
+// caller must call observe again for every known peer.
 func (v *view) drop(id peer.ID) (resample bool) {
 	is := func(s seat) bool { return s.id == id }
 	v.members = slices.DeleteFunc(v.members, is)
@@ -174,7 +174,7 @@ func (v *view) drop(id peer.ID) (resample bool) {
 	return resample
 }
 
-// regroup notes that a peer is elsewhere than was thought. As drop, it reports whether all is to be observed again.
+// regroup updates the network group of a peer. Like drop, it reports whether every known peer must be observed again.
 func (v *view) regroup(s seat) (resample bool) {
 	for _, seats := range [][]seat{v.members, v.pushes, v.pulls} {
 		if i := slices.IndexFunc(seats, func(o seat) bool { return o.id == s.id }); i >= 0 {
@@ -190,7 +190,7 @@ func (v *view) regroup(s seat) (resample bool) {
 	return resample
 }
 
-// has reports whether id has a seat or is a sample.
+// has reports whether id is in the view or selected by a sampler.
 func (v *view) has(id peer.ID) bool {
 	return holds(v.members, id) || slices.ContainsFunc(v.samplers, func(s sampler) bool { return s.held && s.seat.id == id })
 }

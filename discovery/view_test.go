@@ -17,7 +17,7 @@ func seats(n int) []seat {
 	return all
 }
 
-func TestASamplerThatLostItsPeerTakesWhomItWouldHaveTakenWithoutIt(t *testing.T) {
+func TestResamplingAfterDropMatchesNeverHavingSeenThePeer(t *testing.T) {
 	v := newView(rand.New(rand.NewPCG(1, 2)))
 	all := seats(60)
 	for _, s := range all {
@@ -42,7 +42,7 @@ func TestASamplerThatLostItsPeerTakesWhomItWouldHaveTakenWithoutIt(t *testing.T)
 	}
 }
 
-func TestARoundWithTooManyPushesTakesNoneAndCountsThem(t *testing.T) {
+func TestRoundWithTooManyPushesDiscardsAndCountsThem(t *testing.T) {
 	v := newView(rand.New(rand.NewPCG(1, 2)))
 	old := seats(viewSize)
 	for _, s := range old {

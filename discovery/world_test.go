@@ -12,7 +12,8 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// world is a network of tables alone, in steps of one second: no host, no stream, no goroutine. One seed decides it.
+// world simulates a network of candidate tables in steps of one second, without hosts, streams or goroutines. It is
+// deterministic for a given seed.
 type world struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -27,16 +28,16 @@ type actor struct {
 	world *world
 	id    peer.ID
 	addr  ma.Multiaddr
-	claim ma.Multiaddr // an address that is not its own, named before addr; nil: none
+	claim ma.Multiaddr // a false address that it advertises before addr, or nil
 	table *candidates
 	links map[peer.ID]link
-	since map[peer.ID]time.Time // of links
-	next  time.Time             // exchange
+	since map[peer.ID]time.Time // when each link was established
+	next  time.Time             // time of the next exchange
 	dead  bool
-	evil  *ring // nil: it is honest
+	evil  *ring // nil for an honest node
 }
 
-// ring is what attackers work together for.
+// ring is a group of colluding attackers and their victims.
 type ring struct {
 	members []*actor
 	victims []*actor
@@ -49,7 +50,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: epoch, cfg: cfg, byID: map[peer.ID]*actor{}}
 }
 
-// add makes a node at an IPv4 address.
+// add creates a node with the given IPv4 address.
 func (w *world) add(ip string) *actor {
 	a := &actor{
 		world: w, id: peer.ID(fmt.Sprintf("%016x", w.rng.Uint64())), addr: ma.StringCast("/ip4/" + ip + "/udp/1/quic-v1"),
@@ -61,7 +62,7 @@ func (w *world) add(ip string) *actor {
 	return a
 }
 
-// spread makes n nodes, each in a prefix of its own.
+// spread creates n nodes, each in its own IP prefix.
 func (w *world) spread(n int) []*actor {
 	var all []*actor
 	for range n {
@@ -88,7 +89,7 @@ func (a *actor) record() signedRecord {
 	return signedRecord{bytes: []byte(a.id), id: a.id, seq: 1, addrs: a.addrs()}
 }
 
-// connect has a dial b, and reports whether that worked.
+// connect makes a dial b, and reports whether the dial succeeded.
 func (w *world) connect(a, b *actor) bool {
 	if b.dead || a.dead || a == b {
 		return false
@@ -104,14 +105,14 @@ func (w *world) connect(a, b *actor) bool {
 	return a.links[b.id] != disconnected
 }
 
-// meet is identify: it brings the signed record.
+// meet simulates identify, which gives a the signed record of b.
 func (a *actor) meet(b *actor) {
 	a.table.met(b.id, groupOf(b.addr), a.world.now)
 	a.table.noteRecord(b.record(), a.world.now)
 }
 
-// trim is the connection manager: over 64 connections only 16 stay, with those of this node's own choice and those that are
-// younger than its period of grace.
+// trim simulates the connection manager. Above 64 connections it trims to 16, but keeps chosen neighbours and
+// connections within the grace period.
 func (a *actor) trim() {
 	if len(a.links) <= 64 {
 		return
@@ -142,7 +143,7 @@ func (w *world) cut(a, b *actor) {
 	}
 }
 
-// kill ends a.
+// kill stops a and closes its connections.
 func (w *world) kill(a *actor) {
 	a.dead = true
 	for _, b := range w.nodes {
@@ -152,7 +153,7 @@ func (w *world) kill(a *actor) {
 	}
 }
 
-// run lets d pass.
+// run advances the simulation by d.
 func (w *world) run(d time.Duration) {
 	for end := w.now.Add(d); w.now.Before(end); w.now = w.now.Add(time.Second) {
 		for _, i := range w.rng.Perm(len(w.nodes)) {
@@ -167,7 +168,7 @@ func (w *world) run(d time.Duration) {
 	}
 }
 
-// act is what the connector does.
+// act simulates one step of the connector.
 func (a *actor) act() {
 	w := a.world
 	if w.rng.IntN(10) == 0 {
@@ -203,7 +204,7 @@ func (a *actor) dial(infos []peer.AddrInfo) {
 	}
 }
 
-// exchange is what ask and answer do, without the stream between them.
+// exchange simulates ask and answer without a stream.
 func (a *actor) exchange(b *actor) {
 	offered := b.answer(a)
 	entries := make([]entry, len(offered))
@@ -239,7 +240,7 @@ func (a *actor) answer(asker *actor) []*candidate {
 	return a.table.offers(asker.id, offerSize, now, a.link)
 }
 
-// attack pushes itself to all victims as often as they let it, and keeps a connection to each.
+// attack makes a push itself to every victim as often as the victim allows, and stay connected to each.
 func (a *actor) attack() {
 	if a.world.rng.IntN(40) > 0 {
 		return
@@ -249,11 +250,11 @@ func (a *actor) attack() {
 			continue
 		}
 		v.answer(a)
-		v.table.offer(a.evil.members[a.world.rng.IntN(len(a.evil.members))].info(), a.world.now) // as a DHT would
+		v.table.offer(a.evil.members[a.world.rng.IntN(len(a.evil.members))].info(), a.world.now) // simulates a DHT lookup result
 	}
 }
 
-// graph is who has whom, by index of the nodes that live.
+// graph returns the adjacency lists that has defines on the live nodes, by index.
 func (w *world) graph(nodes []*actor, has func(a *actor) []peer.ID) [][]int {
 	index := map[peer.ID]int{}
 	for i, a := range nodes {
@@ -286,8 +287,8 @@ func viewed(a *actor) []peer.ID {
 	return ids
 }
 
-// shape sums a graph up: the spread of in-degrees, the largest, the clustering coefficient and the size of the largest
-// component, the latter two of the graph without directions.
+// shape summarizes a graph: the distribution of in-degrees and, ignoring edge directions, the clustering coefficient
+// and the size of the largest component.
 type shape struct {
 	mean, deviation, clustering float64
 	least, most, component      int
@@ -346,7 +347,7 @@ func shapeOf(out [][]int) shape {
 	return s
 }
 
-// uniform is the shape of a graph in which each of n nodes has k others, each as likely.
+// uniform returns the shape of a graph in which each of n nodes has edges to k others, chosen uniformly at random.
 func (w *world) uniform(n, k int) shape {
 	out := make([][]int, n)
 	for i := range out {
