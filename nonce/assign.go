@@ -170,12 +170,13 @@ func (j *job) takesPart(w ID, workers int, now time.Time) bool {
 	expected := Cadence(workers)
 	if j.defined {
 		seconds := float64(j.cells.Numbers(r.lease.Cells)) / j.problem.Rate() * float64(1+r.lease.Load)
-		expected += time.Duration(min(seconds, 1e8) * float64(time.Second)) // a lease of years is as good as one for ever
+		expected += time.Duration(min(seconds, 1e8) * float64(time.Second)) // capped at about three years, to avoid overflow
 	}
 	return now.Sub(r.moved) <= leasePatience*expected
 }
 
-// share lists the free cells of the window that are self's: its own in order, then those it takes over from busy ones.
+// share returns the free cells of the window that are assigned to self: first its own, in order, then those that it
+// takes over from busy workers.
 func (v view) share(self ID) []uint64 {
 	free := slices.DeleteFunc(v.window(), v.leased.Contains)
 	owners := make([]int, len(free))
@@ -205,7 +206,7 @@ func (v view) share(self ID) []uint64 {
 			help = append(help, c)
 		}
 	}
-	slices.Reverse(help) // start far from where the owner goes on
+	slices.Reverse(help) // start at the opposite end from the busy worker
 	return append(own, help...)
 }
 
@@ -269,14 +270,14 @@ func (v view) first(cell uint64, among []int) int {
 	for _, i := range among {
 		score := mix(v.participants[i].seed, cell)
 		died := lost != nil && slices.Contains(lost, v.participants[i].id)
-		if best < 0 || bad && !died || bad == died && score > high { // equal: the lower ID, which came earlier
+		if best < 0 || bad && !died || bad == died && score > high { // on a tie, the lower ID wins because it came first
 			best, high, bad = i, score, died
 		}
 	}
 	return best
 }
 
-// before reports whether m comes before other for a cell: the rendezvous hash, then the order of IDs.
+// before reports whether m has priority over other for cell: by rendezvous hash, and then by ID.
 func (m member) before(other member, cell uint64) bool {
 	a, b := mix(m.seed, cell), mix(other.seed, cell)
 	if a != b {
@@ -285,7 +286,7 @@ func (m member) before(other member, cell uint64) bool {
 	return bytes.Compare(m.id[:], other.id[:]) < 0
 }
 
-// seed is where w stands in the job: the first 8 bytes of SHA-256(job | worker).
+// seed returns the rendezvous hash seed of worker w in this job: the first 8 bytes of SHA-256(job | worker).
 func (j *job) seed(w ID) uint64 {
 	var b [len(JobID{}) + len(ID{})]byte
 	copy(b[copy(b[:], j.id[:]):], w[:])
@@ -293,8 +294,8 @@ func (j *job) seed(w ID) uint64 {
 	return binary.BigEndian.Uint64(sum[:8])
 }
 
-// mix hashes a cell for a worker. It runs once for each worker and cell of the window, hence no SHA-256. Source: the
-// finalizer of SplitMix64 (Steele, Lea, Flood 2014).
+// mix hashes a cell with a worker's seed. It runs for every worker and cell of the window, so SHA-256 would be too
+// slow. Source: the finalizer of SplitMix64 (Steele, Lea, Flood 2014).
 func mix(seed, cell uint64) uint64 {
 	x := seed + (cell+1)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -10,9 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestAssignSharesTheWindowOut is the promise of assignment: in a stable view no cell has two workers, and every cell
-// of the window that nobody holds has one.
-func TestAssignSharesTheWindowOut(t *testing.T) {
+// With a stable view, no cell is assigned to two workers, and every free cell of the window is assigned to one.
+func TestAssignGivesEachFreeCellToExactlyOneWorker(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x := newTable(nothing{}, func(j *Job) {
 			j.Range.End, j.Cell = 1000, 5
@@ -63,14 +62,15 @@ func TestAssignSharesTheWindowOut(t *testing.T) {
 	})
 }
 
-// nothing is a testing.TB for tables inside rapid properties, whose own T is none: a failure panics, and rapid shrinks it.
+// nothing is a testing.TB for use inside rapid properties, because rapid.T does not implement that interface. A failure
+// panics, which makes rapid shrink the input.
 type nothing struct{ testing.TB }
 
 func (nothing) Errorf(format string, args ...any) { panic(format) }
 func (nothing) FailNow()                          { panic("failed") }
 func (nothing) Helper()                           {}
 
-func TestAssignIsStableWhenOneWorkerGoes(t *testing.T) {
+func TestAssignIsStableWhenOneWorkerLeaves(t *testing.T) {
 	x := newTable(t, func(j *Job) { j.Range.End = 1000 })
 	before := make(map[uint64]byte)
 	for _, w := range []byte{1, 2, 3, 4} {
@@ -87,7 +87,7 @@ func TestAssignIsStableWhenOneWorkerGoes(t *testing.T) {
 	}
 }
 
-func TestLeaseOfTheDeadIsFreeAtOnceAndWhatTheyDidStaysDone(t *testing.T) {
+func TestDeadWorkersLeaseIsFreedAndItsFinishedCellsStayDone(t *testing.T) {
 	x := newTable(t)
 	x.done(1, 0, cells(0, 10))
 	x.lease(1, 10, 11, 12)
@@ -98,7 +98,7 @@ func TestLeaseOfTheDeadIsFreeAtOnceAndWhatTheyDidStaysDone(t *testing.T) {
 	require.Len(t, x.assign(2, 2), 8)
 }
 
-func TestIdleWorkersTakeTheUpperHalfOfABusyOnesShare(t *testing.T) {
+func TestIdleWorkersTakeUpperHalfOfBusyWorkersShare(t *testing.T) {
 	x := newTable(t)
 	own := x.assign(1, 1, 2)
 	x.lease(1, own[0])
@@ -110,7 +110,7 @@ func TestIdleWorkersTakeTheUpperHalfOfABusyOnesShare(t *testing.T) {
 	require.Subset(t, helped, own[1+(len(own)-1)/2:])
 }
 
-func TestWorkerThatIgnoresTheJobHoldsItBackOnlyBriefly(t *testing.T) {
+func TestWorkerThatIgnoresTheJobDelaysItOnlyBriefly(t *testing.T) {
 	x := newTable(t)
 	require.Len(t, slices.Concat(x.assign(1, 1, 2), x.assign(2, 1, 2)), 16)
 	require.Less(t, len(x.assign(1, 1, 2)), 16)
@@ -119,7 +119,7 @@ func TestWorkerThatIgnoresTheJobHoldsItBackOnlyBriefly(t *testing.T) {
 	require.Len(t, x.assign(1, 1, 2), 8, "the whole window of a crew of one")
 }
 
-func TestLeaseThatBringsNoProgressIsFree(t *testing.T) {
+func TestLeaseWithoutProgressExpires(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 0, 1) // 10 nonces, assumed to take 0.1 s
 	expected := Cadence(2) + 100*time.Millisecond
@@ -139,7 +139,7 @@ func TestLeaseThatBringsNoProgressIsFree(t *testing.T) {
 	require.Zero(t, x.progress(1, 2).Workers, "nor is this")
 }
 
-func TestWorkerWhoseCellsAnotherHasDoneIsReckonedWithAgain(t *testing.T) {
+func TestStalledWorkerCountsAgainOnceOthersFinishItsCells(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 0)
 	x.now = x.now.Add(time.Minute)
@@ -149,7 +149,7 @@ func TestWorkerWhoseCellsAnotherHasDoneIsReckonedWithAgain(t *testing.T) {
 	require.NotContains(t, x.assign(2, 1, 2), uint64(5))
 }
 
-func TestTwoLeasesOfOneCellAreSettledByAFixedOrder(t *testing.T) {
+func TestConflictingLeasesAreResolvedDeterministically(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 0, 1, 2, 3, 4, 5)
 	x.lease(2, 2, 3, 4, 5, 6, 7)
@@ -162,12 +162,12 @@ func TestTwoLeasesOfOneCellAreSettledByAFixedOrder(t *testing.T) {
 	require.Contains(t, x.b.Surrender(x.job, id(1), participants(1), x.now), uint64(0), "another has done it")
 }
 
-func TestCellThatLostThreeWorkersIsFailedAndTheRestFinishes(t *testing.T) {
+func TestCellFailsAfterThreeWorkerDeathsAndOtherCellsFinish(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 7)
 	x.lease(2, 7)
 	require.Contains(t, x.assign(4, 4), uint64(7), "two losses")
-	x.say(3, Key{Part: PartLease}, EncodeLease(Lease{Lost: Single(7)})) // came back after it died
+	x.say(3, Key{Part: PartLease}, EncodeLease(Lease{Lost: Single(7)})) // worker 3 has restarted after dying on the cell
 	require.NotContains(t, x.assign(4, 3, 4), uint64(7))
 	require.Equal(t, Running, x.progress(3, 4).State)
 	x.done(4, 0, NewRangeSet(Range{End: 7}, Range{Start: 8, End: 20}))
@@ -179,7 +179,7 @@ func TestCellThatLostThreeWorkersIsFailedAndTheRestFinishes(t *testing.T) {
 	require.Equal(t, Exhausted, x.progress(3, 4).State, "one of them had finished it after all")
 }
 
-func TestCellIsTriedByOthersBeforeOneThatDiedOverIt(t *testing.T) {
+func TestWorkerThatDiedOnACellIsAssignedItLast(t *testing.T) {
 	x := newTable(t)
 	victim := uint64(0)
 	owner := byte(1)

@@ -34,11 +34,11 @@ type Board struct {
 	kinds     Kinds
 	jobs      map[JobID]*job
 	unknown   map[JobID]unknownJob
-	defines   map[ID]int // jobs that a submitter has defined
-	works     map[ID]int // jobs in which a worker has a record
-	withdrawn []JobID    // jobs kept after their definition went, oldest first
+	defines   map[ID]int // number of defined jobs per submitter
+	works     map[ID]int // number of jobs in which each worker has a record
+	withdrawn []JobID    // jobs kept after their definition was deleted, oldest first
 	replaced  []JobID    // the same for attached jobs
-	epoch     uint64     // of the current snapshot; see BeginSnapshot
+	epoch     uint64     // epoch of the current snapshot; see BeginSnapshot
 	refused   map[Reason]uint64
 	contact   Contact
 }
@@ -99,9 +99,9 @@ func (b *Board) EndSnapshot(self ID, now time.Time) {
 	for _, id := range slices.SortedFunc(maps.Keys(b.jobs), JobID.Compare) {
 		j := b.jobs[id]
 		if j == nil {
-			continue // forgotten since: a job withdrawn here has taken its place
+			continue // evicted from b.withdrawn by an earlier iteration
 		}
-		if j.defined && j.epoch != b.epoch { // first: what went with it tells how the job ended
+		if j.defined && j.epoch != b.epoch { // before the workers' records, which determine how the job ended
 			b.withdraw(j.submitter, id, now)
 		}
 		for _, w := range j.ids() {
@@ -115,7 +115,7 @@ func (b *Board) EndSnapshot(self ID, now time.Time) {
 	}
 }
 
-// stale lists the keys behind r that the current snapshot did not hold.
+// stale returns the keys of record r that were missing from the current snapshot.
 func (b *Board) stale(j *job, r *record) []Key {
 	var keys []Key
 	if r.hasLease && r.leaseEpoch != b.epoch {
@@ -168,7 +168,8 @@ func (b *Board) sayDefinition(owner ID, id JobID, value []byte, now time.Time) (
 	return b.withdraw(owner, id, now) || wasUnknown != isUnknown, err
 }
 
-// define takes the definition of a job. It binds its id, so a second one is the same one.
+// define applies the definition of a job. The job ID is a hash of the definition, so a repeated definition must be
+// identical.
 func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, error) {
 	if j := b.jobs[id]; j != nil && j.defined && j.submitter == owner && NewJobID(owner, value) == id {
 		j.epoch = b.epoch
@@ -227,7 +228,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	return true, nil
 }
 
-// withdraw takes the definition away, if it is owner's: the job is canceled unless it was over.
+// withdraw removes a job's definition if owner submitted it. That cancels the job unless it has already ended.
 func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.submitter != owner {
@@ -308,7 +309,7 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 	return true, err
 }
 
-// tidy drops the record of worker w when it says nothing any more.
+// tidy removes the record of worker w if it is empty.
 func (b *Board) tidy(j *job, w ID) {
 	r := j.workers[w]
 	pages := len(r.segments) + len(r.pages) + len(r.journal.pages) + len(r.input)
@@ -440,7 +441,7 @@ func (j *job) tally() {
 	j.done, j.changed, j.shrunk = j.counted(), false, false
 }
 
-// recount is tally for one worker.
+// recount updates the job's totals from the record of one worker.
 func (j *job) recount(r *record) {
 	var runs []Range
 	for _, s := range r.segments {
@@ -488,7 +489,7 @@ func (b *Board) verify(j *job, w ID) error {
 	return lies[0]
 }
 
-// check hashes a claim about a defined job.
+// check verifies a claimed result of a defined job.
 func (j *job) check(claim Result) error {
 	if !j.def.Range.Contains(claim.Nonce) {
 		return refuse(OutsideJob, "nonce %d of %v is outside %v", claim.Nonce, claim.Worker, j.def.Range)
@@ -511,14 +512,14 @@ func (b *Board) job(id JobID) *job {
 	return j
 }
 
-// forget drops j when nothing is known about it any more.
+// forget removes j if it has no definition, end state or worker records left.
 func (b *Board) forget(j *job) {
 	if !j.defined && j.ended == 0 && len(j.workers) == 0 {
 		delete(b.jobs, j.id)
 	}
 }
 
-// release counts one less for id.
+// release decrements the count for id, and deletes it at zero.
 func release(counts map[ID]int, id ID) {
 	if counts[id]--; counts[id] <= 0 {
 		delete(counts, id)

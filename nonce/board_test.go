@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// table is a board with one job, submitted by 9, and short ways to talk to it.
+// table is a test fixture: a board with one job, submitted by owner 9, and helpers that apply records to it.
 type table struct {
 	t   testing.TB
 	b   *Board
@@ -78,7 +78,7 @@ func results(nonces ...uint64) []byte {
 	return EncodeFound(r)
 }
 
-func TestFirstVerifiedResultEndsAJobThatStopsFirst(t *testing.T) {
+func TestFirstVerifiedResultEndsJobWithStopFirst(t *testing.T) {
 	x := newTable(t)
 	require.Equal(t, Running, x.progress().State)
 	x.say(1, Key{Part: PartFound}, results(77))
@@ -88,7 +88,7 @@ func TestFirstVerifiedResultEndsAJobThatStopsFirst(t *testing.T) {
 	require.Empty(t, x.assign(1, 1, 2))
 }
 
-func TestRangeSearchedInVainIsExhausted(t *testing.T) {
+func TestJobIsExhaustedIfRangeHasNoResult(t *testing.T) {
 	x := newTable(t)
 	x.done(1, 0, cells(0, 12))
 	x.done(2, 0, cells(13, 20))
@@ -99,7 +99,7 @@ func TestRangeSearchedInVainIsExhausted(t *testing.T) {
 	require.Equal(t, uint64(100), x.progress().Done)
 }
 
-func TestAllResultsOfTheRangeAreWantedWithStopAll(t *testing.T) {
+func TestStopAllCollectsEveryResultInTheRange(t *testing.T) {
 	x := newTable(t, all)
 	x.say(1, Key{Part: PartFound}, results(77))
 	require.Equal(t, Running, x.progress().State)
@@ -110,7 +110,7 @@ func TestAllResultsOfTheRangeAreWantedWithStopAll(t *testing.T) {
 	require.Equal(t, []Result{{Nonce: 42, Hash: hashOf(42), Worker: id(2)}, {Nonce: 77, Hash: hashOf(77), Worker: id(1)}}, p.Found)
 }
 
-func TestCellsCountOnlyWithTheResultsFoundInThem(t *testing.T) {
+func TestFinishedCellsCountOnlyOnceTheirResultsArrive(t *testing.T) {
 	x := newTable(t, all)
 	x.say(1, Key{Part: PartDone}, EncodeDone(Segment{Cells: cells(0, 20), Results: 2}))
 	x.say(1, Key{Part: PartFound}, results(42))
@@ -121,7 +121,7 @@ func TestCellsCountOnlyWithTheResultsFoundInThem(t *testing.T) {
 	require.Len(t, x.progress().Found, 2)
 }
 
-func TestFalseResultsAreCountedAndTheTrueOnesBesideThemKept(t *testing.T) {
+func TestFalseResultsAreCountedAndValidOnesKept(t *testing.T) {
 	x := newTable(t, all)
 	var refused *RefusedError
 	require.ErrorAs(t, x.apply(1, Key{Part: PartFound}, results(41, 77, 43)), &refused)
@@ -158,7 +158,7 @@ func TestOnlyTheSubmitterDefinesAndCancels(t *testing.T) {
 	require.Zero(t, x.progress().Done)
 }
 
-func TestJobThatIsOverStaysWhatItWasWhenWithdrawn(t *testing.T) {
+func TestFinishedJobKeepsItsStateWhenWithdrawn(t *testing.T) {
 	x := newTable(t)
 	x.say(1, Key{Part: PartFound}, results(42))
 	x.say(9, Key{Part: PartDefinition}, nil)
@@ -166,7 +166,7 @@ func TestJobThatIsOverStaysWhatItWasWhenWithdrawn(t *testing.T) {
 	require.Len(t, x.progress().Found, 1)
 }
 
-func TestJobStaysOverWhenThoseWhoDidItAreForgotten(t *testing.T) {
+func TestEndRecordKeepsJobFinishedWhenWorkersAreForgotten(t *testing.T) {
 	for name, change := range map[string]func(*Job){"first": func(*Job) {}, "all": all} {
 		t.Run(name, func(t *testing.T) {
 			x := newTable(t, change)
@@ -198,7 +198,7 @@ func TestJobStaysOverWhenThoseWhoDidItAreForgotten(t *testing.T) {
 	}
 }
 
-func TestWhatTheEndTellsWorkersNeedNotSay(t *testing.T) {
+func TestWorkersMayDeleteRecordsThatTheEndRecordCovers(t *testing.T) {
 	x := newTable(t, all)
 	x.say(1, Key{Part: PartFound}, results(42))
 	x.done(1, 0, cells(0, 12))
@@ -230,7 +230,7 @@ func TestWhatTheEndTellsWorkersNeedNotSay(t *testing.T) {
 	}
 }
 
-func TestOnlyTheSubmitterSaysHowAJobEnded(t *testing.T) {
+func TestOnlyTheSubmittersEndRecordCounts(t *testing.T) {
 	x := newTable(t)
 	end := End{Done: 100, Found: []Result{{Nonce: 42, Hash: hashOf(42), Worker: id(3)}}}
 	x.say(1, Key{Part: PartEnd}, EncodeEnd(end))
@@ -253,7 +253,7 @@ func TestDefinitionOverwrittenWithGarbageIsWithdrawn(t *testing.T) {
 func TestDuplicateWorkIsCounted(t *testing.T) {
 	x := newTable(t)
 	x.done(1, 0, cells(0, 4))
-	x.done(1, 1, cells(3, 6)) // its own segments may overlap
+	x.done(1, 1, cells(3, 6)) // one worker's segments may overlap
 	require.Zero(t, x.progress().Duplicates)
 	x.done(2, 0, cells(2, 8))
 	require.Equal(t, uint64(4*5), x.progress().Duplicates)
@@ -263,14 +263,14 @@ func TestDuplicateWorkIsCounted(t *testing.T) {
 	require.Equal(t, uint64(6*5), x.progress().Done, "0 and 1 are open again")
 }
 
-func TestValuesMayComeBeforeTheirDefinition(t *testing.T) {
+func TestWorkerRecordsMayArriveBeforeTheJobDefinition(t *testing.T) {
 	j := hundred(all)
 	value := EncodeJob(&j)
 	x := &table{t: t, b: NewBoard(NewKinds(listKind{})), now: t0, job: NewJobID(id(9), value)}
 	x.done(1, 0, cells(0, 4))
 	x.lease(1, 5)
 	x.say(1, Key{Part: PartFound}, results(42, 43))
-	x.done(2, 0, cells(0, 21)) // the job has only 20
+	x.done(2, 0, cells(0, 21)) // invalid: the job has only 20 cells
 	x.lease(2, 20)
 	require.Empty(t, x.b.Jobs())
 
@@ -283,7 +283,7 @@ func TestValuesMayComeBeforeTheirDefinition(t *testing.T) {
 	require.Equal(t, map[Reason]uint64{OutsideJob: 2, FalseResult: 1}, x.b.Refused())
 }
 
-func TestRefusedValueWithdrawsWhatWasThere(t *testing.T) {
+func TestRejectedValueRemovesThePreviousValue(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 3)
 	x.done(1, 0, cells(0, 2))
@@ -320,7 +320,7 @@ func TestRefusalsNameTheirReason(t *testing.T) {
 	require.Equal(t, map[Reason]uint64{UnknownKind: 1, BadDefinition: 1, OutsideJob: 1, TooManyJobs: 2, Malformed: 1}, x.b.Refused())
 }
 
-func TestWithdrawnJobsAreForgottenInTheEnd(t *testing.T) {
+func TestWithdrawnJobsAreEventuallyForgotten(t *testing.T) {
 	b := NewBoard(NewKinds(listKind{}))
 	for i := range 3 * maxWithdrawn {
 		j := hundred(func(j *Job) { j.Submitted = t0.Add(time.Duration(i) * time.Second) })
@@ -336,7 +336,7 @@ func TestWithdrawnJobsAreForgottenInTheEnd(t *testing.T) {
 	require.Empty(t, b.defines)
 }
 
-func TestSnapshotMayLackMoreJobsThanAreRemembered(t *testing.T) {
+func TestSnapshotMayWithdrawMoreJobsThanTheBoardRetains(t *testing.T) {
 	b := NewBoard(NewKinds(listKind{}))
 	for i := range maxWithdrawn + MaxJobs {
 		j := hundred(func(j *Job) { j.Submitted = t0.Add(time.Duration(i) * time.Second) })
@@ -355,7 +355,7 @@ func TestSnapshotMayLackMoreJobsThanAreRemembered(t *testing.T) {
 	require.Empty(t, b.defines)
 }
 
-func TestSnapshotIsTheWholeTruth(t *testing.T) {
+func TestRecordsMissingFromASnapshotAreRemoved(t *testing.T) {
 	x := newTable(t)
 	x.lease(1, 3)
 	x.done(1, 0, cells(0, 2))
@@ -379,14 +379,14 @@ func TestSnapshotIsTheWholeTruth(t *testing.T) {
 	require.NotEmpty(t, x.b.WorksOn(id(1)), "self's own words don't come from snapshots")
 }
 
-// said is one thing in the state: what an owner has under a key.
+// said is one entry of the state: an owner's value for a key.
 type said struct {
 	owner byte
 	key   Key
 	value []byte
 }
 
-// drawState draws what up to four owners say about one job, some of it false.
+// drawState generates records of up to four owners for one job, some of them invalid.
 func drawState(t *rapid.T) []said {
 	var state []said
 	cell := rapid.Uint64Range(0, 22)
@@ -416,8 +416,8 @@ func drawState(t *rapid.T) []said {
 	return state
 }
 
-// TestBoardIsAFunctionOfState applies one state in two orders, the second one over and through other values, and compares
-// every answer.
+// TestBoardIsAFunctionOfState applies the same final state in two orders, the second with intermediate values, and
+// checks that all queries agree.
 func TestBoardIsAFunctionOfState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		j := hundred()
@@ -431,7 +431,7 @@ func TestBoardIsAFunctionOfState(t *testing.T) {
 
 		apply := func(b *Board, s said, value []byte) {
 			s.key.Job = job
-			b.Apply(id(s.owner), s.key.String(), value, t0) // refusals are part of the state drawn
+			b.Apply(id(s.owner), s.key.String(), value, t0) // the generated state includes invalid values on purpose
 		}
 		plain, other := NewBoard(NewKinds(listKind{})), NewBoard(NewKinds(listKind{}))
 		for _, s := range state {
@@ -439,7 +439,7 @@ func TestBoardIsAFunctionOfState(t *testing.T) {
 		}
 		for _, s := range rapid.Permutation(noise).Draw(t, "noise") {
 			apply(other, s, s.value)
-			other.State(job, nil, t0) // to ask in between changes nothing
+			other.State(job, nil, t0) // an intermediate query must not affect the result
 		}
 		if rapid.Bool().Draw(t, "by snapshot") {
 			other.BeginSnapshot()
@@ -505,7 +505,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// BenchmarkRewrittenSegments is what one rumor costs that a stranger fills with segments of a large job.
+// BenchmarkRewrittenSegments measures the cost of one rumor that an untrusted peer has filled with segments of a large
+// job.
 func BenchmarkRewrittenSegments(b *testing.B) {
 	x := newTable(b, func(j *Job) { j.Range.End, j.Cell = 1<<20, 1 })
 	scattered := func(segment int, shift uint64) RangeSet {

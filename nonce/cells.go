@@ -26,7 +26,7 @@ func (c Cells) Count() uint64 { return c.count }
 // At returns the range of cell i, which must be below Count.
 func (c Cells) At(i uint64) Range { return Range{Start: c.bound(i), End: c.bound(i + 1)} }
 
-// bound is where cell i starts: start + floor(i*length/count), in 128 bits on the way.
+// bound returns the first nonce of cell i: start + floor(i*length/count), computed with 128-bit intermediates.
 func (c Cells) bound(i uint64) uint64 {
 	hi, lo := bits.Mul64(i, c.all.Len())
 	q, _ := bits.Div64(hi, lo, c.count) // no panic: i <= count and length < 2^64, so hi < count
@@ -42,7 +42,7 @@ func (c Cells) Numbers(set RangeSet) uint64 {
 	return n
 }
 
-// run is all cells as one run.
+// run returns the range of all cell numbers.
 func (c Cells) run() Range { return Range{Start: 0, End: c.count} }
 
 // Limits on the size and number of cells.
@@ -50,7 +50,7 @@ const (
 	// MaxCells is the maximum number of cells in a job: 4,096 for each of 256 workers.
 	MaxCells = 1 << 20
 
-	cellSeconds       = 1.5  // of work in a cell: a worker that dies loses little, keys stay few; guess
+	cellSeconds       = 1.5  // work per cell: little is lost if a worker dies, and there are few keys; guess
 	minCellsPerWorker = 16   // so that a small job still spreads evenly
 	maxCellsPerWorker = 4096 // so that a worker's done cells fit in a few segments
 

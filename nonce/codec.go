@@ -19,7 +19,7 @@ const (
 	MaxResults = 512      // results of one worker in one job
 	MaxEnd     = 256      // results in an End; each is twice as long, as it includes the worker
 
-	maxSegmentRuns = MaxSegment / 2 // shortest run and comma: 2 bytes
+	maxSegmentRuns = MaxSegment / 2 // a run and its comma take at least 2 bytes
 )
 
 // Lease is a worker's current claim in a job. The zero Lease means that the worker is active in the job but idle.
@@ -56,7 +56,7 @@ type End struct {
 	Found []Result // each with its Worker; at most MaxEnd
 }
 
-// decimal is a 64-bit number as a decimal string: JSON numbers above 2^53 are damaged in browsers and jq.
+// decimal is a uint64 that is encoded as a decimal string, because browsers and jq round JSON numbers above 2^53.
 type decimal uint64
 
 func (d decimal) MarshalText() ([]byte, error) { return strconv.AppendUint(nil, uint64(d), 10), nil }
@@ -113,7 +113,7 @@ type resultJSON struct {
 	Nonce  decimal `json:"nonce"`
 	Hash   string  `json:"hash,omitempty"`
 	Value  string  `json:"value,omitempty"`  // in place of the hash, in an exec job
-	Worker string  `json:"worker,omitempty"` // of an End only
+	Worker string  `json:"worker,omitempty"` // set only in an End
 }
 
 // writeResult returns r without its worker.
@@ -195,7 +195,7 @@ func DecodeJob(value []byte) (Job, error) {
 	return j, nil
 }
 
-// maxMillis is the end of the year 9999 in unix ms: what RFC 3339 can still write.
+// maxMillis is the end of the year 9999 in Unix milliseconds, the latest time that RFC 3339 can represent.
 const maxMillis = 253402300799999
 
 // EncodeLease encodes l, whose sets must be within MaxLease.
@@ -317,7 +317,7 @@ func DecodeEnd(value []byte) (End, error) {
 	return End{Done: uint64(v.Done), Found: found}, nil
 }
 
-// readResults reads results without their workers.
+// readResults decodes up to most results. It does not set their Worker fields.
 func readResults(all []resultJSON, most int) ([]Result, error) {
 	if len(all) > most {
 		return nil, refuse(TooManyResults, "%d results, at most %d", len(all), most)
@@ -341,12 +341,12 @@ func readResults(all []resultJSON, most int) ([]Result, error) {
 func encode(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic("nonce: " + err.Error()) // strings and slices of them always encode
+		panic("nonce: " + err.Error()) // unreachable: strings and slices of strings always encode
 	}
 	return b
 }
 
-// decode reads value into v, which has the fields that are known; others are ignored.
+// decode unmarshals value into v, ignoring unknown fields. It rejects a value of more than limit bytes.
 func decode(value []byte, limit int, v any) error {
 	if len(value) > limit {
 		return refuse(TooLarge, "value has %d bytes, at most %d", len(value), limit)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The values and ids below are what other versions and languages rely on: they are never regenerated to pass.
+// Other releases and implementations rely on these values and IDs. Never regenerate them to make the test pass.
 func TestGoldenValues(t *testing.T) {
 	header, err := hex.DecodeString("0100000000000000000000000000000000000000000000000000000000000000000000003ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa4b1e5e4a29ab5f49ffff001d")
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func TestValuesOverALimitAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeys(t *testing.T) {
+func TestKeyFormatAndParsing(t *testing.T) {
 	job := JobID{0: 0xab, 15: 0xcd}
 	base := "work/ab0000000000000000000000000000cd"
 	for text, k := range map[string]Key{

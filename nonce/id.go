@@ -94,7 +94,7 @@ func (t Target) String() string { return hex.EncodeToString(t[:]) }
 // ParsePayload parses upper- or lowercase hex digits, ignoring white space.
 func ParsePayload(text string) ([]byte, error) { return decodeHex("payload", text) }
 
-// decodeHex reads hex with white space allowed and says where text, called what, goes wrong.
+// decodeHex decodes hex text, ignoring white space. An error names the input as what and locates the fault.
 func decodeHex(what, text string) ([]byte, error) {
 	out := make([]byte, 0, len(text)/2)
 	var digits int
@@ -125,7 +125,7 @@ func decodeHex(what, text string) ([]byte, error) {
 	return out, nil
 }
 
-// hexInto fills dst from exactly 2*len(dst) lowercase hex digits, the one spelling that keys and values allow.
+// hexInto fills dst from exactly 2*len(dst) lowercase hex digits, the only encoding allowed in keys and values.
 func hexInto(dst []byte, text string) bool {
 	if len(text) != 2*len(dst) {
 		return false

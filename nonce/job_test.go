@@ -98,7 +98,7 @@ func TestUnknownKindNamesTheKnownOnes(t *testing.T) {
 	require.EqualError(t, err, `kind "exec" is not known; known: none`)
 }
 
-func TestTargetText(t *testing.T) {
+func TestParseTargetAcceptsOnly32BytesOfHex(t *testing.T) {
 	target, err := ParseTarget("00000000FFFF" + strings.Repeat("00", 26))
 	require.NoError(t, err)
 	require.Equal(t, Target{4: 0xff, 5: 0xff}, target)
@@ -114,7 +114,7 @@ func TestTargetText(t *testing.T) {
 	}
 }
 
-func TestHashIsShownAsBitcoinShowsIt(t *testing.T) {
+func TestHashIsFormattedInBitcoinByteOrder(t *testing.T) {
 	h := Hash{0: 0x6f, 31: 0x01}
 	require.Equal(t, "01"+strings.Repeat("00", 30)+"6f", h.String())
 	require.Equal(t, byte(0x6f), h[0], "String leaves the hash alone")
@@ -127,7 +127,7 @@ func TestHashIsShownAsBitcoinShowsIt(t *testing.T) {
 	require.True(t, h.Meets(Target{0: 2}))
 }
 
-func TestANewJobHasNoMoreCellsThanItsWorkersHaveRoomFor(t *testing.T) {
+func TestNewJobIsRejectedIfItsCellsExceedWorkersRecordLimits(t *testing.T) {
 	r := Range{End: 1 << 30}
 	require.NoError(t, CheckNewCell(r, 1<<15, 0))
 	require.EqualError(t, CheckNewCell(r, 1<<14, 8), "cell size 16384 cuts range 0:1073741824 into 65536 cells, at most 32768: use 32768 or more")
@@ -135,6 +135,6 @@ func TestANewJobHasNoMoreCellsThanItsWorkersHaveRoomFor(t *testing.T) {
 	require.NoError(t, CheckNewCell(r, 1<<10, 1000))
 	require.Error(t, CheckNewCell(r, 1<<9, 1000))
 
-	room := MaxSegment - len(EncodeDone(Segment{Results: MaxResults})) - len("99999,") // what is left when the next cell does not fit
+	room := MaxSegment - len(EncodeDone(Segment{Results: MaxResults})) - len("99999,") // bytes that a segment holds at least when the next cell does not fit
 	require.LessOrEqual(t, sureCells*len("99999,"), (MaxSegments-1)*room)
 }

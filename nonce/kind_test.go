@@ -57,7 +57,7 @@ func participants(ids ...byte) []Worker {
 	return w
 }
 
-// hundred is a job of 100 nonces in 20 cells, where 42 and 77 are hits.
+// hundred returns a job of 100 nonces in 20 cells, in which 42 and 77 are hits.
 func hundred(change ...func(*Job)) Job {
 	j := Job{Kind: "list", Payload: []byte{42, 77}, Range: Range{End: 100}, Target: Target{0: 1}, Stop: First, Cell: 5, Submitted: t0}
 	for _, c := range change {

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxDepth bounds how deep objects and lists of a value may lie in one another: ours in two.
+// maxDepth bounds the nesting of objects and lists in a value. This package's own values are nested two levels deep.
 const maxDepth = 16
 
 // checkNames rejects a value that JSON decoders in different languages could read differently: one that is not UTF-8, or that has a
@@ -16,14 +16,14 @@ func checkNames(value []byte) error {
 	if !utf8.Valid(value) {
 		return refuse(Malformed, "value is not UTF-8")
 	}
-	var open []map[string]bool // of each object that is open, the names seen; nil for a list
+	var open []map[string]bool // for each open object, the names seen so far; nil for a list
 	isName := false            // the next token is a name
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.UseNumber()
 	for {
 		token, err := d.Token()
 		if err != nil {
-			return nil // at the end; or no JSON, which decoding will say better
+			return nil // end of input, or invalid JSON, for which decoding gives a better error
 		}
 		switch token := token.(type) {
 		case json.Delim:
@@ -44,14 +44,14 @@ func checkNames(value []byte) error {
 					return err
 				}
 				isName = false
-				continue // its value follows
+				continue // the next token is the field's value
 			}
 		}
 		isName = len(open) > 0 && open[len(open)-1] != nil
 	}
 }
 
-// checkName adds a name to those seen in its object.
+// checkName validates a field name and adds it to the names seen in its object.
 func checkName(name string, seen map[string]bool) error {
 	for i := range len(name) {
 		if c := name[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' {

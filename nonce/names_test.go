@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAValueThatLanguagesReadDifferentlyIsRefused(t *testing.T) {
+func TestJSONThatDecodersReadDifferentlyIsRejected(t *testing.T) {
 	for name, value := range map[string]string{
 		"a name twice":                    `{"cells":"3","cells":"4"}`,
 		"a name twice in an unknown part": `{"cells":"3","more":[1,{"a":1,"b":2,"a":3}]}`,
@@ -27,7 +27,7 @@ func TestAValueThatLanguagesReadDifferentlyIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "deep")
 }
 
-func TestNamesThatDifferOrStandApartAreTaken(t *testing.T) {
+func TestFieldNamesMayRepeatInDifferentObjects(t *testing.T) {
 	for i, value := range []string{
 		`{"cells":"3","a":{"cells":"4","b":[]},"b":{"cells":"5"}}`,
 		`{"cells":"3","names":["Cells","cells","cells"],"more":"Cells"}`,

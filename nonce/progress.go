@@ -262,12 +262,12 @@ func (j *job) over() State {
 	return Done
 }
 
-// closed reports whether a defined job is over by what its submitter says of its end alone.
+// closed reports whether the submitter's end record alone shows that a defined job is over.
 func (j *job) closed() bool {
 	return j.end.Done == j.def.Range.Len() || j.def.Stop == First && len(j.end.Found) > 0
 }
 
-// state of a defined job.
+// state returns the state of a defined job.
 func (j *job) state(v view) State {
 	if s := j.over(); s != 0 {
 		return s

@@ -72,7 +72,7 @@ func (r Range) String() string {
 
 // RangeSet is a set of numbers, stored as runs. It is immutable, so copies may share memory. The zero RangeSet is empty.
 type RangeSet struct {
-	runs []Range // in order, none empty, none touching the next
+	runs []Range // sorted, non-empty and non-adjacent
 }
 
 // NewRangeSet returns the union of ranges, which may be in any order. Empty and reversed ranges are ignored.
@@ -152,7 +152,7 @@ func (s RangeSet) Covers(r Range) bool {
 	return i < len(s.runs) && s.runs[i].Start <= r.Start && r.End <= s.runs[i].End
 }
 
-// after is the index of the first run that ends above x.
+// after returns the index of the first run that ends above x.
 func (s RangeSet) after(x uint64) int {
 	i, _ := slices.BinarySearchFunc(s.runs, x, func(r Range, x uint64) int {
 		if r.End <= x {
@@ -291,7 +291,7 @@ func parseRun(text string) (Range, error) {
 	return Range{Start: start, End: end}, nil
 }
 
-// parseDecimal reads a number in its one spelling: no sign, no leading zero.
+// parseDecimal parses a number in canonical form: no sign and no leading zeros.
 func parseDecimal(text string) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || len(text) > 1 && text[0] == '0' {

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the obvious set.
+// model is a naive set that RangeSet is compared with.
 type model map[uint64]bool
 
 func drawRange(t *rapid.T) Range {
@@ -76,7 +76,7 @@ func TestRangeSetAgreesWithModel(t *testing.T) {
 	})
 }
 
-func TestRangeSetReachesTheLastNumbers(t *testing.T) {
+func TestRangeSetWorksNearMaxUint64(t *testing.T) {
 	whole := NewRangeSet(Range{Start: 0, End: math.MaxUint64})
 	require.Equal(t, uint64(math.MaxUint64), whole.Len())
 	require.True(t, whole.Contains(math.MaxUint64-1))
@@ -86,7 +86,7 @@ func TestRangeSetReachesTheLastNumbers(t *testing.T) {
 	require.True(t, rest.Union(NewRangeSet(Range{Start: 0, End: math.MaxUint64 - 1})).Covers(Range{Start: 0, End: math.MaxUint64}))
 }
 
-func TestRangeSetHasOneText(t *testing.T) {
+func TestRangeSetAcceptsOnlyCanonicalText(t *testing.T) {
 	set := NewRangeSet(Range{Start: 50, End: 61}, Range{Start: 0, End: 42}, Range{Start: 43, End: 44})
 	require.Equal(t, "0:42,43,50:61", set.String())
 	for name, text := range map[string]string{

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// Not under the race detector: its build of the standard library allocates in AppendBinary.
+// This file is excluded under the race detector, where the standard library's AppendBinary allocates.
 func TestScanDoesNotAllocatePerNonce(t *testing.T) {
 	header := mustHeader(t, blocks[0].header)
 	k := NewKernel(header, mustTarget(t, header))

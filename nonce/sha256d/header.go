@@ -9,7 +9,7 @@ import (
 
 const (
 	headerSize = 76 // bytes without the nonce
-	fullSize   = 80 // bytes with it
+	fullSize   = 80 // bytes with the nonce
 	nonceEnd   = 1 << 32
 )
 
@@ -47,7 +47,7 @@ func Target(bits uint32) (nonce.Target, error) {
 	var t nonce.Target
 	for i := range 3 { // byte i of the mantissa, least significant first
 		digit := byte(mantissa >> (8 * i))
-		at := exponent - 3 + i // its power of 256
+		at := exponent - 3 + i // the power of 256 that this byte stands for
 		switch {
 		case digit == 0 || at < 0:
 		case at >= len(t):

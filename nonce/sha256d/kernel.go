@@ -20,7 +20,7 @@ const maxCall = 1 << 13
 type Kernel struct {
 	header Header
 	target nonce.Target
-	mid    []byte   // state after the first 64 bytes, as sha256 writes it
+	mid    []byte   // SHA-256 state after the first 64 bytes, as marshalled by crypto/sha256
 	second [64]byte // the second block of the first hash, padded, with room for the nonce
 	plan   plan
 	filter filter // nil for plain Go

@@ -7,8 +7,8 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// maxExpected is how many hits a job may be expected to have when all are wanted, so that one worker's list of results
-// holds them even if it finds them all: a Poisson variable of mean 256 exceeds nonce.MaxResults with p < 1e-40.
+// maxExpected is the largest expected number of hits in a job that collects all results. It ensures that they fit in
+// one worker's result list: a Poisson variable of mean 256 exceeds nonce.MaxResults with p < 1e-40.
 const maxExpected = nonce.MaxResults / 2
 
 // Kind implements nonce.Kind for "sha256d" jobs.
@@ -50,7 +50,7 @@ func (Kind) Open(j *nonce.Job) (nonce.Problem, error) {
 	return NewKernel(Header(j.Payload), j.Target), nil
 }
 
-// expected is how many nonces of r meet t on average.
+// expected returns the expected number of nonces in r that meet t.
 func expected(t nonce.Target, r nonce.Range) float64 {
 	var f float64
 	for _, b := range t {

@@ -87,7 +87,7 @@ func TestRealBlocksAreFoundAtTheirOwnTarget(t *testing.T) {
 func TestScanAgreesWithPlainSHA256(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		header := Header(rapid.SliceOfN(rapid.Byte(), headerSize, headerSize).Draw(t, "header"))
-		target := nonce.Target{0: rapid.Byte().Draw(t, "top"), 31: 1} // 1 hit in 256 and more
+		target := nonce.Target{0: rapid.Byte().Draw(t, "top"), 31: 1} // at least 1 nonce in 256 is a hit
 		start := rapid.Uint64Range(0, nonceEnd-1).Draw(t, "start")
 		r := nonce.Range{Start: start, End: start + rapid.Uint64Range(1, 600).Draw(t, "length")}
 
@@ -110,7 +110,7 @@ func TestScanAgreesWithPlainSHA256(t *testing.T) {
 	})
 }
 
-func TestNoncesEndAt32Bits(t *testing.T) {
+func TestNoncesAbove32BitsAreNeverHits(t *testing.T) {
 	k := NewKernel(mustHeader(t, blocks[0].header), nonce.Target{0: 0xff})
 	_, ok := k.Verify(nonceEnd)
 	require.False(t, ok)
@@ -121,7 +121,7 @@ func TestNoncesEndAt32Bits(t *testing.T) {
 	require.Less(t, hit.Nonce, uint64(nonceEnd))
 }
 
-func TestHeaderTextMayBeSpacedAndCarryItsNonce(t *testing.T) {
+func TestParseHeaderIgnoresWhiteSpaceAndNonce(t *testing.T) {
 	plain := mustHeader(t, blocks[0].header)
 	for name, text := range map[string]string{
 		"80 bytes":         blocks[0].header + "1dac2b7c",
@@ -133,7 +133,7 @@ func TestHeaderTextMayBeSpacedAndCarryItsNonce(t *testing.T) {
 	}
 }
 
-func TestBadHeadersAreNamed(t *testing.T) {
+func TestParseHeaderExplainsInvalidInput(t *testing.T) {
 	h := blocks[0].header
 	for name, c := range map[string]struct{ text, want string }{
 		"empty":           {"", "block header has 0 bytes, want 76 (without the nonce) or 80"},
@@ -152,7 +152,7 @@ func TestBadHeadersAreNamed(t *testing.T) {
 	}
 }
 
-func TestTargetOfBits(t *testing.T) {
+func TestTargetIsDecodedFromCompactBits(t *testing.T) {
 	for name, c := range map[string]struct {
 		bits uint32
 		want string
@@ -188,7 +188,7 @@ func job(t testing.TB) nonce.Job {
 	return nonce.Job{Kind: "sha256d", Payload: payload, Range: nonce.Range{Start: 0, End: nonceEnd}}
 }
 
-func TestCompleteTakesTargetFromHeaderAndCutsTheNonce(t *testing.T) {
+func TestCompleteTakesTargetFromHeaderAndStripsNonce(t *testing.T) {
 	j := job(t)
 	j.Payload = append(j.Payload, 1, 2, 3, 4)
 	require.NoError(t, Kind{}.Complete(&j))
@@ -260,7 +260,7 @@ func FuzzTarget(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// The most significant bit is where the floating point says it is.
+		// The target's most significant byte must be where the compact exponent puts it.
 		lead := 0
 		for lead < len(target) && target[lead] == 0 {
 			lead++
@@ -272,7 +272,8 @@ func FuzzTarget(f *testing.F) {
 	})
 }
 
-// BenchmarkScan reports million tries a second on one core, against the plain way measured in the same run.
+// BenchmarkScan reports millions of nonces per second on one core, and compares that with a plain implementation in the
+// same run.
 func BenchmarkScan(b *testing.B) {
 	header := mustHeader(b, blocks[0].header)
 	target := mustTarget(b, header)

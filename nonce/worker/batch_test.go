@@ -137,7 +137,7 @@ func TestBatchIsCompletedByTheOnlyHealthyWorker(t *testing.T) {
 	})
 }
 
-func TestFailingWorkerStepsBackAndReturns(t *testing.T) {
+func TestFailingWorkerBacksOffAndResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b, began := newNetwork(), newBatch(true, 400, nonce.Program{}), time.Now()
 		a := n.start(t, 1, b.worker(func(int) bool { return time.Since(began) < 15*time.Second }))
@@ -163,7 +163,7 @@ func TestBatchSurvivesAnOutageOfAllWorkers(t *testing.T) {
 	}
 }
 
-func TestAttemptsPauseAndChangeWorkers(t *testing.T) {
+func TestRetriesBackOffAndChangeWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, began := newBatch(false, 1, nonce.Program{Attempts: 5, Backoff: 2 * time.Second}), time.Now()
 		a := newNetwork().startAll(t, 5, b.worker(everyCell))[0]

@@ -31,7 +31,7 @@ func (e *JobError) Unwrap() error { return e.Err }
 const (
 	maxThreads   = 1024
 	maxJobs      = nonce.MaxJobs / 2 // this node's own jobs; half the limit, as peers may see all replacements before the withdrawals
-	keepFinished = maxJobs / 2       // finished jobs of its own that a node keeps; older ones go when it submits the next
+	keepFinished = maxJobs / 2       // own finished jobs that a node keeps; the next submission withdraws older ones
 )
 
 // Config configures a Pool.

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-func TestTwoPoolsKilledInTheMiddleLoseNothing(t *testing.T) {
+func TestKillingTwoPoolsDuringAJobLosesNoResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 5)
@@ -24,7 +24,7 @@ func TestTwoPoolsKilledInTheMiddleLoseNothing(t *testing.T) {
 		require.NoError(t, err)
 		for _, p := range peers[3:] {
 			p.kill()
-			settle(2 * time.Second) // until liveness notices
+			settle(2 * time.Second) // time for the failure detector to notice
 			n.setLive(p.cfg.Self, false)
 		}
 		got := await(t, peers[0], id)
@@ -33,7 +33,7 @@ func TestTwoPoolsKilledInTheMiddleLoseNothing(t *testing.T) {
 		require.Len(t, got.Found, 3)
 		require.NotZero(t, before.Done)
 		require.NotZero(t, before.Leased)
-		// A cell finished but not yet published is done again, by a live worker: nothing but that.
+		// Only cells that were finished but not yet published are scanned again, so no duplicates are reported.
 		require.Zero(t, got.Duplicates)
 		tried, taken := uint64(0), uint64(0)
 		for _, p := range peers {
@@ -64,7 +64,7 @@ func TestFailingWritesLoseNothing(t *testing.T) {
 	})
 }
 
-func TestStateThatCannotBeWrittenForNowDelaysOnlyTheOthers(t *testing.T) {
+func TestJobFinishesLocallyWhileWritesFailAndIsPublishedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -84,7 +84,7 @@ func TestStateThatCannotBeWrittenForNowDelaysOnlyTheOthers(t *testing.T) {
 	})
 }
 
-func TestRestartGoesOnWhereItStopped(t *testing.T) {
+func TestRestartedPoolResumesWhereItStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -155,7 +155,7 @@ func TestReleaseFreesTheLeasesAndKeepsTheWork(t *testing.T) {
 	})
 }
 
-func TestBrokenStreamIsTakenUpAgainWithTheWholeTruth(t *testing.T) {
+func TestBrokenWatchRestartsWithAFullSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 2)
@@ -178,7 +178,7 @@ func TestBrokenStreamIsTakenUpAgainWithTheWholeTruth(t *testing.T) {
 	})
 }
 
-func TestJobStaysOverWhenItsWorkersAreForgotten(t *testing.T) {
+func TestJobStaysFinishedWhenItsWorkersAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 1, func(c *Config) { c.Enabled = false })
@@ -214,7 +214,7 @@ func TestJobStaysOverWhenItsWorkersAreForgotten(t *testing.T) {
 	})
 }
 
-func TestWorkersKeepNothingOfFinishedJobsButWhatWasDoneTwice(t *testing.T) {
+func TestWorkersKeepOnlyDuplicateCellsOfFinishedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 1, func(c *Config) { c.Enabled = false })
@@ -238,14 +238,14 @@ func TestWorkersKeepNothingOfFinishedJobsButWhatWasDoneTwice(t *testing.T) {
 	})
 }
 
-func TestPlansTakeATenthOfTheTimeAtMost(t *testing.T) {
+func TestPlanningTakesAtMostATenthOfTheTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		plans := 0
 		p := n.start(t, 1, func(c *Config) {
 			c.Workers = func() []nonce.Worker {
 				plans++
-				time.Sleep(100 * time.Millisecond) // as if there were much to look at
+				time.Sleep(100 * time.Millisecond) // simulate a slow plan
 				return nil
 			}
 		})
@@ -260,7 +260,7 @@ func TestPlansTakeATenthOfTheTimeAtMost(t *testing.T) {
 	})
 }
 
-func TestPartitionIsMendedAndOnlyItsOwnWorkIsDoneTwice(t *testing.T) {
+func TestOnlyWorkDoneDuringAPartitionIsDuplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 4)

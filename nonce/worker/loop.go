@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	tick        = time.Second           // between looks at a running job when nothing else happens: rates, stalled workers
-	retryAssign = 50 * time.Millisecond // at least, between tries to get cells when there were none; 1 ms a worker if that is more
+	tick        = time.Second           // interval at which running jobs are checked for rates and stalled workers
+	retryAssign = 50 * time.Millisecond // minimum delay before asking for cells again; 1 ms per worker if that is more
 	orphanAfter = time.Hour             // how long this node keeps its records of an undefined job; guess
-	drain       = 256                   // changes taken in one go
-	minWait     = time.Millisecond      // that the loop sleeps when nothing happens, so that no mistake makes it spin
+	drain       = 256                   // maximum number of changes applied in one batch
+	minWait     = time.Millisecond      // minimum idle sleep, so that a bug cannot cause a busy loop
 	planShare   = 9                     // the next plan waits this multiple of the last one's duration, since peers may cause constant changes
 	planPause   = 10 * time.Second      // limit on that wait, since the process may have been suspended during a plan
 )
@@ -27,21 +27,21 @@ type loop struct {
 	*Pool
 	board   *nonce.Board
 	synced  bool   // the first snapshot is complete
-	waiting []call // until then
+	waiting []call // calls deferred until synced
 	leaving bool   // Release was called
 
 	own      map[nonce.JobID]*own
 	running  map[nonce.JobID]*run // jobs seen running, to tell once that they are over, and how fast they get on
 	canceled map[nonce.JobID]bool // withdrawn by this node, and not yet seen to be in the state
 	watchers map[chan struct{}]nonce.JobID
-	news     map[nonce.JobID]bool // jobs whose watchers are to be told
+	news     map[nonce.JobID]bool // jobs whose watchers must be notified
 	changed  map[nonce.JobID]bool // jobs whose keys have changed since settle last examined them
 
-	stale    bool      // the board or the living changed since the last plan
-	planAt   time.Time // not to plan before
-	assignAt time.Time // not to ask for cells before
-	tickAt   time.Time // zero: nothing is running
-	sampleAt time.Time // not to sample the rates before
+	stale    bool      // the board or the set of live workers has changed since the last plan
+	planAt   time.Time // earliest time of the next plan
+	assignAt time.Time // earliest time of the next request for cells
+	tickAt   time.Time // zero if no job is running
+	sampleAt time.Time // earliest time of the next rate sample
 
 	offered []string      // see offerFinished
 	offers  chan []string // holds the newest list until it is passed on
@@ -111,7 +111,7 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
-// idleFor is how long the loop may sleep when nothing happens.
+// idleFor returns how long the loop may sleep if no event arrives.
 func (l *loop) idleFor(now time.Time) time.Duration {
 	next := time.Duration(math.MaxInt64)
 	if !l.tickAt.IsZero() {
@@ -137,7 +137,7 @@ func (l *loop) wakeAt(at time.Time) {
 	}
 }
 
-// takeAll applies f and what has come after it, up to a limit: planning once for many changes is cheaper.
+// takeAll applies f and up to drain further queued changes, because planning once for many changes is cheaper.
 func (l *loop) takeAll(f feed) {
 	l.board.SetContact(l.cfg.Contact())
 	now := time.Now()
@@ -206,7 +206,7 @@ func (l *loop) echo(k nonce.Key, deleted bool) bool {
 	return l.canceled[k.Job]
 }
 
-// apply gives the board one value. What it refuses, it counts.
+// apply passes one value to the board, and updates the counters if the board rejects it.
 func (l *loop) apply(owner nonce.ID, key string, value []byte, now time.Time) {
 	change, err := l.board.Apply(owner, key, value, now)
 	if err != nil {
@@ -222,11 +222,11 @@ func (l *loop) apply(owner nonce.ID, key string, value []byte, now time.Time) {
 	}
 }
 
-// applyOwn gives the board definitions that this node has just written.
+// applyOwn applies to the board the job definitions that this node has just written.
 func (l *loop) applyOwn(writes []Write) {
 	now := time.Now()
 	for _, w := range writes {
-		if k, err := nonce.ParseKey(w.Key); err == nil && w.Delete && l.board.Problem(k.Job) != nil { // otherwise its echo has come
+		if k, err := nonce.ParseKey(w.Key); err == nil && w.Delete && l.board.Problem(k.Job) != nil { // otherwise Watch has already delivered the deletion
 			l.canceled[k.Job] = true
 		}
 		l.apply(l.cfg.Self, w.Key, w.Value, now)
@@ -247,14 +247,14 @@ func (l *loop) onEvent(e event) {
 	id := e.task.job
 	o := l.own[id]
 	if o == nil || l.board.Problem(id) == nil {
-		return // withdrawn meanwhile
+		return // the job was withdrawn in the meantime
 	}
 	if !e.end {
 		l.hit(id, o, e, now)
 		return
 	}
 	if !o.lease.Cells.Contains(e.task.cell) {
-		return // given up meanwhile
+		return // the cell was given up in the meantime
 	}
 	l.cells.Add(1)
 	o.usage.observe(e.task.took / time.Duration(l.cfg.Threads))
@@ -323,7 +323,7 @@ func (l *loop) plan(now time.Time) {
 	l.planAt = ended.Add(min(planShare*ended.Sub(now), planPause))
 }
 
-// sample notes how far everything is, for the rates.
+// sample records the current progress for the rate meters.
 func (l *loop) sample(workers []nonce.Worker, now time.Time) {
 	l.total.sample(now)
 	l.maintainSeries(workers, now)
@@ -337,7 +337,7 @@ func (l *loop) sample(workers []nonce.Worker, now time.Time) {
 	}
 }
 
-// settle ends this node's part in jobs that are over and lists those that are not, in order.
+// settle stops this node's work on jobs that have ended, and returns the running jobs in order.
 func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.JobID) {
 	known := make(map[nonce.JobID]bool)
 	for _, id := range l.board.Jobs() {
@@ -379,7 +379,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 	return running
 }
 
-// surrender stops scanning cells that are others'.
+// surrender stops scanning leased cells on which another worker has priority.
 func (l *loop) surrender(workers []nonce.Worker, now time.Time) {
 	for _, id := range l.jobsTouched() {
 		if l.own[id].lease.Cells.Empty() {
@@ -400,7 +400,7 @@ func (l *loop) ownOf(id nonce.JobID) *own {
 	return l.own[id]
 }
 
-// jobsTouched lists the jobs that this node has said something about, in order.
+// jobsTouched returns the sorted IDs of the jobs for which this node has published records.
 func (l *loop) jobsTouched() []nonce.JobID {
 	return slices.SortedFunc(maps.Keys(l.own), nonce.JobID.Compare)
 }
@@ -419,7 +419,7 @@ func (l *loop) progress(id nonce.JobID) (nonce.Progress, bool) {
 		p.Rate = o.meter.rate(now)
 	}
 	if all := l.running[id]; all != nil && !p.State.Over() {
-		p.NetworkRate = max(all.rate(p.Done, now), p.Rate) // what this node does shows before its first cell is done
+		p.NetworkRate = max(all.rate(p.Done, now), p.Rate) // this node's own rate is known before its first cell is done
 	}
 	return p, ok
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// bench is a loop that a test drives by hand: no goroutine runs, nothing is scanned or written.
+// bench returns a loop that the test drives directly. No goroutine runs, and nothing is scanned or written.
 func bench(t *testing.T) *loop {
 	p, err := New(Config{Self: nonce.ID{1}, Enabled: true, Threads: 1, Kinds: nonce.NewKinds(sleepKind{})}, nil)
 	require.NoError(t, err)
@@ -20,7 +20,7 @@ func bench(t *testing.T) *loop {
 	return l
 }
 
-// define submits a job by hand and gives its id and the change that comes back from the state.
+// define submits a job directly. It returns the job's ID and the change that the State would deliver for it.
 func (l *loop) define(t *testing.T, job nonce.Job, submitted time.Time) (nonce.JobID, Change) {
 	job.Submitted = submitted
 	require.NoError(t, l.complete(&job, submitted))
@@ -35,7 +35,7 @@ func (l *loop) stateOf(id nonce.JobID) nonce.State {
 	return l.board.State(id, l.cfg.Workers(), time.Now())
 }
 
-func TestOwnWordsThatComeBackLateChangeNothing(t *testing.T) {
+func TestDelayedEchoOfOwnWritesIsIgnored(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	id, definition := l.define(t, sleepJob(nonce.All), now)
@@ -57,7 +57,7 @@ func TestOwnWordsThatComeBackLateChangeNothing(t *testing.T) {
 	require.Equal(t, nonce.Running, l.stateOf(id), "somebody has really written it again")
 }
 
-func TestCellGivenUpIsNotDoneWhenItsLastSliceEndsAfterwards(t *testing.T) {
+func TestAbandonedCellIsNotMarkedDoneByALateSlice(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	id, _ := l.define(t, sleepJob(nonce.All), now)
@@ -72,7 +72,7 @@ func TestCellGivenUpIsNotDoneWhenItsLastSliceEndsAfterwards(t *testing.T) {
 	require.Len(t, l.own[id].found, 1, "but a result is never lost")
 }
 
-func TestWorkerLeavesTheJobsThatMustWaitForTheirTurn(t *testing.T) {
+func TestWorkerLeavesJobsThatAreQueuedBehindOthers(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	idle, _ := l.define(t, sleepJob(nonce.All), now)
@@ -85,7 +85,7 @@ func TestWorkerLeavesTheJobsThatMustWaitForTheirTurn(t *testing.T) {
 	require.True(t, l.pending[nonce.Key{Job: idle, Part: nonce.PartLease}.String()].write.Delete)
 }
 
-func TestWriteThatIsOvertakenStaysPending(t *testing.T) {
+func TestWriteSupersededDuringACommitStaysPending(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	id, _ := l.define(t, sleepJob(nonce.All), now)
@@ -104,7 +104,7 @@ func TestWriteThatIsOvertakenStaysPending(t *testing.T) {
 	require.Empty(t, l.pending)
 }
 
-func TestResultsAreWrittenFirstWhenTheRestFindsNoRoom(t *testing.T) {
+func TestResultsAreWrittenFirstWhenQuotaIsExceeded(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	id, _ := l.define(t, sleepJob(nonce.All), now)
@@ -130,7 +130,7 @@ func TestResultsAreWrittenFirstWhenTheRestFindsNoRoom(t *testing.T) {
 	require.Empty(t, l.pending)
 }
 
-func TestDoneCellsSayHowManyResultsTheyNeed(t *testing.T) {
+func TestDoneSegmentsRecordTheirNumberOfResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -142,7 +142,7 @@ func TestDoneCellsSayHowManyResultsTheyNeed(t *testing.T) {
 	})
 }
 
-func TestCellEndsWithItsLastSliceWhicheverThatIs(t *testing.T) {
+func TestCellEndsWhenItsSlowestSliceFinishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScanner(&meter{})
 		ctx, cancel := context.WithCancel(context.Background())
@@ -166,7 +166,7 @@ func TestCellEndsWithItsLastSliceWhicheverThatIs(t *testing.T) {
 	})
 }
 
-// downhill is work whose later nonces take less time.
+// downhill is a problem whose later nonces take less time.
 type downhill struct{ hits }
 
 func (downhill) Scan(r nonce.Range) (nonce.Result, bool) {
@@ -174,7 +174,7 @@ func (downhill) Scan(r nonce.Range) (nonce.Result, bool) {
 	return nonce.Result{}, false
 }
 
-func TestMeterForgetsAfterItsWindow(t *testing.T) {
+func TestMeterDropsSamplesOlderThanItsWindow(t *testing.T) {
 	var m meter
 	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
 	require.Zero(t, m.rate(at(0)))
@@ -183,7 +183,7 @@ func TestMeterForgetsAfterItsWindow(t *testing.T) {
 	for s := range 20 {
 		m.tried.Add(100)
 		m.sample(at(float64(s) + 1))
-		m.sample(at(float64(s) + 1.01)) // too soon to count
+		m.sample(at(float64(s) + 1.01)) // ignored: too soon after the previous sample
 	}
 	require.InDelta(t, 100, m.rate(at(20)), 1e-9)
 	require.LessOrEqual(t, len(m.samples), 12)
@@ -191,7 +191,7 @@ func TestMeterForgetsAfterItsWindow(t *testing.T) {
 	require.Zero(t, m.rate(at(31)))
 }
 
-func TestMeterForgetsAPause(t *testing.T) {
+func TestMeterExcludesIdleTime(t *testing.T) {
 	var m meter
 	at := func(s int) time.Time { return time.Unix(1000+int64(s), 0) }
 	m.sample(at(0))
@@ -202,7 +202,7 @@ func TestMeterForgetsAPause(t *testing.T) {
 	require.InDelta(t, 100, m.rate(at(102)), 1e-9, "since there is work again")
 }
 
-func TestPaceIsTakenOverSeveralCellsHoweverLongTheyTake(t *testing.T) {
+func TestRateIsAveragedOverSeveralCellsOfAnyDuration(t *testing.T) {
 	for _, cell := range []int{1, 60} { // seconds
 		var p rateMeter
 		start := time.Unix(1000, 0)

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	rateWindow = 10 * time.Second // over which a rate is taken
-	minSample  = rateWindow / 100 // between samples, which bounds their number
+	rateWindow = 10 * time.Second // period over which a rate is averaged
+	minSample  = rateWindow / 100 // minimum interval between samples, which bounds their number
 )
 
-// meter counts nonces and tells how many a second there were over the last rateWindow. Safe for concurrent use.
+// meter counts nonces and reports their rate over the last rateWindow. It is safe for concurrent use.
 type meter struct {
 	tried atomic.Uint64
 
 	mu      sync.Mutex
-	samples []sample // in order; the first is the newest that is at least rateWindow old, or the first since there was work
+	samples []sample // oldest first, starting with the newest that is at least rateWindow old, or with the start of work
 }
 
 type sample struct {
@@ -24,7 +24,7 @@ type sample struct {
 	tried uint64
 }
 
-// sample notes the count at now. It is called at least once a second while there is work.
+// sample records the count at now. It is called at least once a second while there is work.
 func (m *meter) sample(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,7 +43,7 @@ func (m *meter) sample(now time.Time) {
 	}
 }
 
-// rate is nonces a second up to now, 0 before the first sample and a rateWindow after the last.
+// rate returns the nonces per second up to now. It is 0 before the first sample, and from rateWindow after the last.
 func (m *meter) rate(now time.Time) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -31,11 +31,11 @@ type Pool struct {
 	stopKinds context.CancelFunc // ends the wait for calls of kinds
 
 	started  atomic.Bool
-	stopped  chan struct{} // closed when Run has ended
+	stopped  chan struct{} // closed when Run returns
 	calls    chan call
-	hints    chan struct{} // of one
+	hints    chan struct{} // capacity 1
 	changes  chan feed
-	submits  chan struct{} // of one: who submits holds it
+	submits  chan struct{} // capacity 1; a semaphore that serializes Submit
 	cells    atomic.Uint64
 	taken    atomic.Uint64
 	given    atomic.Uint64
@@ -43,7 +43,7 @@ type Pool struct {
 	puts     atomic.Uint64
 	putFails atomic.Uint64
 	rewatch  atomic.Uint64
-	refused  atomic.Pointer[map[nonce.Reason]uint64] // never written to once stored
+	refused  atomic.Pointer[map[nonce.Reason]uint64] // the map is immutable once stored
 }
 
 // call is a function to run on the loop.
@@ -55,7 +55,7 @@ type call struct {
 // feed is what the watching goroutine sends to the loop.
 type feed struct {
 	change   Change
-	snapshot []Change // what came before change, if that is Synced; no read or plan sees only a part of it
+	snapshot []Change // if change is Synced, the whole snapshot before it, which is applied atomically
 }
 
 // New returns a pool that uses state. It does nothing until Run is called.
@@ -118,7 +118,7 @@ func (p *Pool) Run(ctx context.Context) error {
 	return nil
 }
 
-// watch feeds the loop with everybody's keys, from a new snapshot whenever the last stream ended.
+// watch sends the job keys of all owners to the loop. Whenever the stream ends, it restarts with a new snapshot.
 func (p *Pool) watch(ctx context.Context) {
 	for failures := 0; ; failures++ {
 		var snapshot []Change
@@ -164,7 +164,8 @@ func (p *Pool) feed(ctx context.Context, f feed) bool {
 	}
 }
 
-// backoff is how long to wait after so many failures in a row: 100 ms doubling up to 5 s, less up to half by chance.
+// backoff returns the delay after the given number of consecutive failures: 100 ms, doubling up to 5 s, and randomly
+// reduced by up to half.
 func backoff(failures int) time.Duration {
 	d := min(100*time.Millisecond<<min(failures, 10), 5*time.Second)
 	return d/2 + rand.N(d/2)
@@ -244,7 +245,7 @@ func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	return id, nil
 }
 
-// complete fills in what the submitter left open.
+// complete fills in the fields of job that the submitter left unset.
 func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	kind, err := p.cfg.Kinds.Find(job.Kind)
 	if err != nil {
@@ -340,10 +341,10 @@ func (p *Pool) Job(ctx context.Context, id nonce.JobID) (nonce.Progress, error) 
 	return progress, nil
 }
 
-// How often Watch yields.
+// Intervals at which Watch yields.
 const (
-	watchEvery = time.Second            // without news
-	watchPause = 250 * time.Millisecond // between news, other than results and the end
+	watchEvery = time.Second            // maximum, if nothing changes
+	watchPause = 250 * time.Millisecond // minimum between changes, except for results and the end of the job
 )
 
 // Watch yields the progress of a job: immediately, on each change, and at least once per second. Changes are limited to 4 per second,

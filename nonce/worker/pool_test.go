@@ -45,7 +45,7 @@ func TestGenesisNonceIsFoundByFivePools(t *testing.T) {
 	})
 }
 
-func TestWholeRangeSearchedInVainIsExhausted(t *testing.T) {
+func TestJobWithoutResultEndsAsExhausted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 3)
@@ -140,7 +140,7 @@ func TestCancelStopsAllPoolsAndCleansUp(t *testing.T) {
 	})
 }
 
-func TestForeignCancelDoesNotCancel(t *testing.T) {
+func TestCancelByNonSubmitterIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 2)
@@ -177,7 +177,7 @@ func TestFalseResultIsIgnoredAndCounted(t *testing.T) {
 	})
 }
 
-func TestNodeWorksOnlyForItselfAndThoseItTrusts(t *testing.T) {
+func TestNodeWorksOnlyOnOwnAndTrustedSubmittersJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		wary := n.start(t, 1, func(c *Config) { c.Trusted = nil })
@@ -192,7 +192,7 @@ func TestNodeWorksOnlyForItselfAndThoseItTrusts(t *testing.T) {
 	})
 }
 
-func TestPoolThatIsNotEnabledSubmitsAndWatches(t *testing.T) {
+func TestDisabledPoolStillSubmitsAndWatchesJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 1, func(c *Config) { c.Enabled = false })
@@ -203,7 +203,7 @@ func TestPoolThatIsNotEnabledSubmitsAndWatches(t *testing.T) {
 	})
 }
 
-func TestLeasesAreWrittenAtOnceAndProgressAtItsPace(t *testing.T) {
+func TestLeasesAreWrittenImmediatelyAndProgressIsBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -274,7 +274,7 @@ func TestManyScatteredCellsFillSealedSegments(t *testing.T) {
 	})
 }
 
-func TestSubmitRefusesWhatMakesNoSense(t *testing.T) {
+func TestSubmitRejectsInvalidJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -316,7 +316,7 @@ func TestOldFinishedJobsMakeRoomForNewOnes(t *testing.T) {
 		require.Len(t, n.keys(p.cfg.Self), 3*keepFinished, "a definition, what was done and the end, of each")
 
 		watcher := n.start(t, 2, func(c *Config) { c.Enabled = false })
-		n.setLive(p.cfg.Self, false) // nobody works any more
+		n.setLive(p.cfg.Self, false) // no live workers remain
 		var last nonce.JobID
 		for range maxJobs {
 			last = submit(t, p, sleepJob(nonce.First))
@@ -330,7 +330,7 @@ func TestOldFinishedJobsMakeRoomForNewOnes(t *testing.T) {
 	})
 }
 
-func TestJobsThatReplaceOthersAreKnownToWhoMissedTheChange(t *testing.T) {
+func TestJobsReplacedDuringAPartitionStayWithinTheJobLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := context.Background()
 		n := newNetwork()
@@ -358,7 +358,7 @@ func TestJobsThatReplaceOthersAreKnownToWhoMissedTheChange(t *testing.T) {
 	})
 }
 
-func TestMoreResultsThanAWorkerMayListAreLeftToOthers(t *testing.T) {
+func TestWorkerAtItsResultLimitLeavesTheRestToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		every := func(c *Config) { c.Kinds = nonce.NewKinds(everyKind{}) }
@@ -370,7 +370,7 @@ func TestMoreResultsThanAWorkerMayListAreLeftToOthers(t *testing.T) {
 	})
 }
 
-// everyKind is work of which every nonce is a hit.
+// everyKind is a kind of job in which every nonce is a hit.
 type everyKind struct{ sleepKind }
 
 func (everyKind) Name() string { return "every" }
@@ -386,7 +386,7 @@ func (every) Scan(r nonce.Range) (nonce.Result, bool) {
 
 func (every) Verify(uint64) (nonce.Hash, bool) { return nonce.Hash{}, true }
 
-func TestConfigFaultsAreAllNamed(t *testing.T) {
+func TestNewReportsEveryInvalidConfigField(t *testing.T) {
 	_, err := New(Config{Threads: -1}, nil)
 	require.EqualError(t, err, "worker.Config.Self is not set\nworker.Config.Threads is -1, want 0 to 1024")
 	p, err := New(Config{Self: nonce.ID{1}}, nil)
@@ -394,7 +394,7 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 	require.Positive(t, p.cfg.Threads)
 }
 
-func TestCallsEndWithTheirContextAndWithThePool(t *testing.T) {
+func TestCallsReturnWhenContextEndsOrPoolStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		pool, err := New(Config{Self: nonce.ID{1}}, &node{network: n})
@@ -415,7 +415,7 @@ func TestCallsEndWithTheirContextAndWithThePool(t *testing.T) {
 	})
 }
 
-func TestRateIsTakenOverTenSeconds(t *testing.T) {
+func TestRateIsAveragedOverTenSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -430,7 +430,7 @@ func TestRateIsTakenOverTenSeconds(t *testing.T) {
 	})
 }
 
-func TestRateIsKnownHoweverOftenThereIsNews(t *testing.T) {
+func TestRateIsReportedDespiteFrequentStateChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		p := n.start(t, 1)
@@ -458,7 +458,7 @@ func TestEveryNodeKnowsTheRateOfAllWorkers(t *testing.T) {
 		client := n.start(t, 4, func(c *Config) { c.Enabled = false })
 		job := sleepJob(nonce.All)
 		job.Range.End *= 10
-		for _, cell := range []uint64{100, 2000} { // 1 s, and twice as long as a rate is taken over
+		for _, cell := range []uint64{100, 2000} { // cells of 1 s, and of twice the rate window
 			job.Cell = cell
 			id := submit(t, peers[0], job)
 			settle(3 * time.Minute)
@@ -476,7 +476,7 @@ func TestEveryNodeKnowsTheRateOfAllWorkers(t *testing.T) {
 	})
 }
 
-func TestTheTimeThatAJobWaitedDoesNotCountInItsRate(t *testing.T) {
+func TestWaitingTimeIsExcludedFromJobRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 1, func(c *Config) { c.Enabled = false })

@@ -298,7 +298,7 @@ func TestExecRunEndsWithItsLease(t *testing.T) {
 	}
 }
 
-func TestExecJobSaysWhyItWaits(t *testing.T) {
+func TestExecJobReportsWhyItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		a := n.start(t, 1, withProgram(nil))

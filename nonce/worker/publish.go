@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	flushPause = 50 * time.Millisecond // least time between two commits, so that tiny cells don't turn into a flood of them
-	thinAfter  = time.Minute           // from when the submitter says how a job ended: by then all know it; guess
+	flushPause = 50 * time.Millisecond // minimum interval between commits, so that tiny cells do not cause a flood
+	thinAfter  = time.Minute           // delay after the submitter's end record, by which all nodes should have it; guess
 )
 
 // own is what this node publishes as a worker about one job.
@@ -50,12 +50,12 @@ type own struct {
 	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
 }
 
-// outbox holds the writes that are not yet safe.
+// outbox holds the writes that have not been committed yet.
 type outbox struct {
 	pending      map[string]pending
-	sending      map[string]uint64 // revisions of what put is writing; nil: nothing
+	sending      map[string]uint64 // revisions of the commit in progress; nil if there is none
 	revision     uint64
-	urgent       bool // something of pending should not wait
+	urgent       bool // a pending write must not be delayed
 	participants int  // the more workers take part, the longer a report may wait
 	last         time.Time
 	failures     int
@@ -70,7 +70,7 @@ type outbox struct {
 	resultAt   time.Time // see staggerResult
 	since      time.Time // when the oldest write of the next commit was made, or earlier
 
-	batches chan []Write // of one, and no more than one is under way: the loop never waits
+	batches chan []Write // capacity 1, with at most one batch in progress, so the loop never blocks
 	results chan error
 }
 
@@ -78,7 +78,7 @@ type pending struct {
 	key      nonce.Key
 	write    Write
 	revision uint64
-	result   bool // write says what was found
+	result   bool // write contains results
 	attached bool // write belongs to an attached job
 }
 
@@ -89,7 +89,7 @@ func newOutbox() outbox {
 	}
 }
 
-// put commits one batch after the other.
+// put commits batches one at a time until ctx is done.
 func (l *loop) put(ctx context.Context) {
 	for {
 		select {
@@ -105,7 +105,8 @@ func (l *loop) put(ctx context.Context) {
 	}
 }
 
-// write makes value this node's own under k, nil deletes it: on the board at once, in the state with the next commit.
+// write sets this node's key k to value, or deletes it if value is nil. The board is updated immediately, and the State
+// with the next commit.
 func (l *loop) write(k nonce.Key, value []byte, urgent bool, now time.Time) {
 	o := l.own[k.Job]
 	if o.written == nil {
@@ -152,7 +153,7 @@ func (l *loop) flush(now time.Time) {
 	l.batches <- batch
 }
 
-// commitAt is when the next commit is due; ok is false while there is nothing to write, or a commit is under way.
+// commitAt returns when the next commit is due. ok is false if there is nothing to write or a commit is in progress.
 func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 	switch {
 	case len(l.pending) == 0 || l.sending != nil:
@@ -181,7 +182,7 @@ func (l *loop) next() []string {
 	return keys
 }
 
-// onPut ends a commit. What failed, or was overtaken, stays pending.
+// onPut handles the result of a commit. Writes that failed, or were superseded in the meantime, stay pending.
 func (l *loop) onPut(err error, now time.Time) {
 	l.last = now
 	l.draftsPut(err, now)
@@ -224,7 +225,7 @@ func (l *loop) settleRelease() {
 	l.released = nil
 }
 
-// release withdraws every lease for good. done is closed when nothing is left to write.
+// release permanently withdraws every lease. done is closed when nothing is left to write.
 func (l *loop) release(done chan struct{}) {
 	now := time.Now()
 	l.leaving = true
@@ -279,7 +280,7 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 	l.writeLease(id, o, true, now)
 }
 
-// finish marks a cell done. Only the last cell of a lease is urgent.
+// finish marks a cell as done. The write is urgent only for the last cell of a lease.
 func (l *loop) finish(id nonce.JobID, o *own, cell uint64, shares []uint64, now time.Time) {
 	l.writeFound(id, o, now)
 	n := max(len(o.segments)-1, 0)
@@ -336,7 +337,7 @@ func (l *loop) writeFound(id nonce.JobID, o *own, now time.Time) {
 	}
 }
 
-// stopFull ends this node's part in a job for which it can't write anything more. Others do the rest.
+// stopFull stops work on a job in which this node has reached its limit of records. Other workers do the rest.
 func (l *loop) stopFull(id nonce.JobID, o *own, now time.Time) {
 	if !o.full {
 		l.log.Warn("this node reached its limit of results or finished cells and stops working on the job", "job", id)
@@ -345,7 +346,8 @@ func (l *loop) stopFull(id nonce.JobID, o *own, now time.Time) {
 	l.leave(id, now)
 }
 
-// drop takes cells out of the lease and stops scanning them. An empty lease is urgent: it asks for work.
+// drop removes cells from the lease and stops scanning them. An empty lease is published urgently, because it requests
+// more work.
 func (l *loop) drop(id nonce.JobID, cells []uint64, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id && slices.Contains(cells, t.cell) })
@@ -373,7 +375,7 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 	}
 }
 
-// withdraw takes back everything said about a job that has no definition any more.
+// withdraw deletes this node's records for a job that no longer has a definition.
 func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	if now.Before(o.recordsUntil) && !l.board.Hidden(id) {
@@ -398,7 +400,7 @@ func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	delete(l.own, id)
 }
 
-// takeBack withdraws all that this node said about a job as a worker.
+// takeBack deletes all records that this node has published as a worker on a job.
 func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	o.lease.Lost, o.lease.Program = nonce.RangeSet{}, nonce.ProgramLease{}

@@ -16,13 +16,14 @@ type rateMeter struct {
 	samples []sample // a tick or more apart, each with more nonces than the one before
 }
 
-// sample notes how many nonces are searched at now, and whether somebody holds cells. It is called about once a tick.
+// sample records the number of nonces searched at now, and whether any worker holds cells. It is called about once per
+// tick.
 func (p *rateMeter) sample(done uint64, busy bool, now time.Time) {
 	if n := len(p.samples); n > 0 {
 		switch last := p.samples[n-1]; {
-		case done < last.tried: // a worker has taken something back
+		case done < last.tried: // a worker has withdrawn some finished cells
 			p.samples = nil
-		case done == last.tried && n == 1 && !busy: // the job waits for its turn
+		case done == last.tried && n == 1 && !busy: // the job has not started yet
 			p.samples = nil
 		case done == last.tried || now.Sub(last.at) < tick:
 			return
@@ -34,8 +35,8 @@ func (p *rateMeter) sample(done uint64, busy bool, now time.Time) {
 	}
 }
 
-// rate is nonces a second up to now, when done are searched. It is 0 before the first step, and when none has come for a
-// rateWindow more than all that are remembered took.
+// rate returns the nonces per second up to now, given that done nonces have been searched. It is 0 before the first
+// progress, and if there has been no progress for rateWindow plus the time that the samples span.
 func (p *rateMeter) rate(done uint64, now time.Time) float64 {
 	if len(p.samples) == 0 {
 		return 0

@@ -55,15 +55,15 @@ type task struct {
 	// Under scanner.mu:
 	next   uint64        // first nonce not handed out
 	out    int           // slices being scanned
-	shares []uint64      // of the slices that have ended
-	took   time.Duration // by those slices
+	shares []uint64      // shares found in the finished slices
+	took   time.Duration // total duration of the finished slices
 }
 
-// event is what a scanner tells the loop. Every hit in a cell comes before the end of the cell.
+// event is a message from the scanner to the loop. All hits in a cell are sent before the cell's end event.
 type event struct {
 	task   *task
 	hit    nonce.Result // when end is not set
-	end    bool         // all of the cell was tried
+	end    bool         // the whole cell has been searched
 	shares []uint64     // when end is set; ascending
 }
 
@@ -82,7 +82,8 @@ func (s *scanner) add(of *search, cell nonce.Cell) {
 	s.more.Broadcast()
 }
 
-// drop gives up the tasks for which which is true. They end without an event, but for hits on their way.
+// drop abandons the tasks that which selects. They send no end event, but hits that were already found are still
+// delivered.
 func (s *scanner) drop(which func(*task) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +114,7 @@ func (s *scanner) pass(l *lane) float64 {
 	return l.pass
 }
 
-// close ends every work.
+// close makes all calls of work return.
 func (s *scanner) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

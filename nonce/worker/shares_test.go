@@ -239,7 +239,7 @@ func TestWorkerThatIsNotListedYetDoesNotAskForWorkers(t *testing.T) {
 	})
 }
 
-func TestWorkerSaysThatItDoesNotTrustTheSubmitter(t *testing.T) {
+func TestWorkerReportsUntrustedSubmitter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client, w := n.start(t, 1, disabled), n.start(t, 2, func(c *Config) { c.Trusted = nil })

@@ -18,13 +18,13 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// network is a replicated state in memory: every owner's keys, and a stream of changes for everybody who watches.
+// network is an in-memory replicated state: the keys of every owner, and a stream of changes for each watcher.
 type network struct {
 	mu       sync.Mutex
 	entries  map[entry][]byte
 	watchers map[*watcher]bool
 	live     map[nonce.ID]bool
-	side     map[nonce.ID]int // in a partition
+	side     map[nonce.ID]int // each owner's side of a partition
 	peers    []*peer
 }
 
@@ -43,8 +43,8 @@ type node struct {
 	self nonce.ID
 
 	// Under network.mu:
-	fail    int           // Puts that are still to fail, -1 all
-	latency time.Duration // of a Put, before it takes effect
+	fail    int           // number of Puts that will fail; -1 for all
+	latency time.Duration // delay before a Put takes effect
 	puts    []put
 }
 
@@ -93,7 +93,7 @@ func (n *node) Put(ctx context.Context, writes ...Write) error {
 	return nil
 }
 
-// Watch gives a snapshot, then changes. A slow reader's queue grows without bound: this is a test.
+// Watch yields a snapshot and then changes. A slow reader's queue is unbounded, which is acceptable in a test.
 func (n *node) Watch(ctx context.Context, prefix string) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		w := &watcher{self: n.self, prefix: prefix, more: make(chan struct{}, 1)}
@@ -156,7 +156,7 @@ func (w *watcher) wake() {
 	}
 }
 
-// breakStreams ends every Watch with an error, as if changes had been missed. What change does meanwhile nobody sees.
+// breakStreams ends every Watch with an error, as if changes had been missed. No stream reports the effects of change.
 func (n *network) breakStreams(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -175,7 +175,7 @@ func (n *network) get(owner nonce.ID, key string) (string, bool) {
 	return string(v), ok
 }
 
-// keys lists what owner has in the state.
+// keys returns the keys of owner.
 func (n *network) keys(owner nonce.ID) []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -189,7 +189,7 @@ func (n *network) keys(owner nonce.ID) []string {
 	return keys
 }
 
-// workers are the live ones that self can reach.
+// workers returns the live workers that self can reach.
 func (n *network) workers(self nonce.ID) []nonce.Worker {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -209,8 +209,8 @@ func (n *network) contact(self nonce.ID) nonce.Contact {
 	return nonce.Contact{Behind: n.side[self] != 0}
 }
 
-// partition puts owners on other sides of the network: writes don't get across and each side holds the other for dead.
-// With nothing to say, it heals, and all that was missed comes in new snapshots.
+// partition assigns owners to sides of a partition. Writes do not cross it, and each side considers the other dead. A
+// nil map heals the partition, and the missed writes arrive in new snapshots.
 func (n *network) partition(side map[nonce.ID]int) {
 	n.breakStreams(func() {
 		n.side = side
@@ -220,7 +220,7 @@ func (n *network) partition(side map[nonce.ID]int) {
 	})
 }
 
-// setLive says who is alive and tells every pool.
+// setLive marks id as alive or dead, and notifies every pool.
 func (n *network) setLive(id nonce.ID, live bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -241,7 +241,7 @@ type peer struct {
 	done chan struct{}
 }
 
-// start runs a pool for id in n. It trusts everybody, unless change says otherwise.
+// start runs a pool for id in n. The pool trusts every submitter, unless change overrides that.
 func (n *network) start(t testing.TB, id byte, change ...func(*Config)) *peer {
 	t.Helper()
 	self := nonce.ID{0: id, 31: 1}
@@ -274,13 +274,13 @@ func (n *network) start(t testing.TB, id byte, change ...func(*Config)) *peer {
 	return p
 }
 
-// kill stops a pool without a word, as kill -9 does: its keys stay.
+// kill stops a pool abruptly, like kill -9. Its keys remain.
 func (p *peer) kill() {
 	p.stop()
 	<-p.done
 }
 
-// startAll runs pools 1 to n.
+// startAll runs pools with the IDs 1 to count.
 func (n *network) startAll(t testing.TB, count byte, change ...func(*Config)) []*peer {
 	var peers []*peer
 	for id := byte(1); id <= count; id++ {
@@ -292,7 +292,7 @@ func (n *network) startAll(t testing.TB, count byte, change ...func(*Config)) []
 	return peers
 }
 
-// sleepKind is work whose nonces take 10 ms each. The payload lists the hits, one byte each: h is nonce 100*h.
+// sleepKind is a kind of job whose nonces take 10 ms each. Each payload byte h makes nonce 100*h a hit.
 type sleepKind struct{}
 
 func (sleepKind) Name() string { return "sleep" }
@@ -322,12 +322,12 @@ func (h hits) Verify(n uint64) (nonce.Hash, bool) {
 
 func (h hits) Rate() float64 { return 100 }
 
-// sleepJob is a job of 10,000 nonces, 100 s of work for one thread, in 100 cells of 1 s.
+// sleepJob returns a job of 10,000 nonces in 100 cells of 1 s each, or 100 s of work for one thread.
 func sleepJob(stop nonce.Stop, hits ...byte) nonce.Job {
 	return nonce.Job{Kind: "sleep", Payload: hits, Range: nonce.Range{End: 10_000}, Stop: stop, Cell: 100}
 }
 
-// await watches a job to its end as p sees it.
+// await watches a job on p until it ends, and returns its final progress.
 func await(t testing.TB, p *peer, id nonce.JobID) nonce.Progress {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
@@ -345,11 +345,11 @@ func submit(t testing.TB, p *peer, job nonce.Job) nonce.JobID {
 	t.Helper()
 	id, err := p.Submit(context.Background(), job)
 	require.NoError(t, err)
-	synctest.Wait() // until everybody knows it
+	synctest.Wait() // let the job reach every pool
 	return id
 }
 
-// settle lets virtual time pass until every goroutine waits, and d more.
+// settle waits until all goroutines are blocked, advances virtual time by d, and waits again.
 func settle(d time.Duration) {
 	synctest.Wait()
 	time.Sleep(d)

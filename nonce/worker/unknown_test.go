@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-func TestNodeWithoutTheKindSaysSoAndAcceptsNothing(t *testing.T) {
+func TestNodeReportsUnknownJobKindAndAcceptsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		stock := n.start(t, 1, keeping, func(c *Config) { delete(c.Kinds, "sleep") })
