@@ -19,7 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-func TestAccessProblemsSayWhyNobodyHearsTheNode(t *testing.T) {
+func TestAccessProblemsExplainWhyTheNodeIsNotAdmitted(t *testing.T) {
 	n := &Node{cfg: DefaultConfig(ProfileLocal), info: Info{ID: "me"}}
 	authorities := []peer.ID{"a"}
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestAccessProblemsSayWhyNobodyHearsTheNode(t *testing.T) {
 	}
 }
 
-func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
+func TestAuthoritiesAdvertisedByOneMemberAreBounded(t *testing.T) {
 	authority, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
 	hostile, err := peer.Decode("12D3KooWGC6TvWhfapngX6wvJHMYvKpDMXPb3ZnCZ6dMoaMtimQ5")
@@ -62,8 +62,9 @@ func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
 	require.Len(t, all, maxAuthorities-1, "one text is no end of an id")
 }
 
-// An authority must not take a new disk for a new network, at whatever start. Its log says when it waits.
-func TestAnAuthorityThatHasSaidSomethingBeforeDoesNotBeginWithAnEmptyList(t *testing.T) {
+// An authority with a new disk must not assume that the network is new, on the first start or any later one. It logs
+// that it is waiting.
+func TestAuthorityThatLostItsStoreDoesNotStartWithAnEmptyList(t *testing.T) {
 	cfg := localConfig(t, "the-authority-of-this-network")
 	cfg.Network.MDNS = false
 	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
@@ -108,7 +109,7 @@ func TestAnAuthorityThatHasSaidSomethingBeforeDoesNotBeginWithAnEmptyList(t *tes
 	require.False(t, begins(false))
 }
 
-// heard closes a channel at the first record whose message has text in it.
+// heard is a log handler that closes said at the first record whose message contains text.
 type heard struct {
 	slog.Handler
 	text string
@@ -127,8 +128,8 @@ func (h heard) Handle(_ context.Context, r slog.Record) error {
 func (h heard) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h heard) WithGroup(string) slog.Handler      { return h }
 
-// Who copies an identity to another machine may have run init there.
-func TestAnIdentityIsNewOnlyInTheStoreThatWasMadeWithIt(t *testing.T) {
+// A user who copies an identity to another machine may already have run init there.
+func TestIdentityCountsAsNewOnlyWithTheStoreCreatedForIt(t *testing.T) {
 	cfg := localConfig(t, "a")
 	awaits := func() bool {
 		n, err := New(cfg, Options{keySource: testseed.Reader(t)})

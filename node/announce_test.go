@@ -32,7 +32,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-func TestWhatIsAnnounced(t *testing.T) {
+func TestAnnounceSettingsSelectAdvertisedAddresses(t *testing.T) {
 	found := []string{"/ip4/127.0.0.1/tcp/1", "/ip4/10.0.0.1/tcp/1", "/ip4/203.0.113.7/tcp/1"}
 	for _, c := range []struct {
 		name string
@@ -57,7 +57,7 @@ func TestWhatIsAnnounced(t *testing.T) {
 	}
 }
 
-func TestWhatIsAnnouncedFitsIntoARecordThatMembersRead(t *testing.T) {
+func TestAdvertisedAddressesFitTheRecordSizeLimit(t *testing.T) {
 	const relayed = "/ip4/11.0.0.1/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"
 	found := make([]string, 500)
 	for i := range found {
@@ -77,12 +77,12 @@ func TestWhatIsAnnouncedFitsIntoARecordThatMembersRead(t *testing.T) {
 	require.Greater(t, len(data), description.MaxRecord*3/4)
 }
 
-// lines is a log that calls itself with each line.
+// lines is an io.Writer that calls the function with each log line.
 type lines func(line string)
 
 func (f lines) Write(b []byte) (int, error) { f(string(b)); return len(b), nil }
 
-func TestANodeThatCannotTellWhereItIsGoesOn(t *testing.T) {
+func TestNodeRetriesIfPublishingItsAddressesFails(t *testing.T) {
 	running := start(t, localConfig(t, "a"))
 	ctx, cancel := context.WithCancel(deadline(t))
 	log := slog.New(slog.NewTextHandler(lines(func(line string) { require.Contains(t, line, "will retry"); cancel() }), nil))
@@ -93,14 +93,14 @@ func TestANodeThatCannotTellWhereItIsGoesOn(t *testing.T) {
 	require.ErrorIs(t, ctx.Err(), context.Canceled, "it was refused")
 }
 
-// What a node signs for a peer that connects.
-func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
+// The test checks the signed peer record that a node sends to a connecting peer.
+func TestWANNodeAdvertisesNoPrivateAddress(t *testing.T) {
 	const own = "/ip4/11.0.0.1/tcp/4747"
 	for _, profile := range []string{ProfileLAN, ProfileWAN} {
 		t.Run(profile, func(t *testing.T) {
 			cfg := localConfig(t, "a")
 			cfg.Profile = profile
-			cfg.Network.Listen = []string{"/ip4/0.0.0.0/tcp/0"} // and so on loopback
+			cfg.Network.Listen = []string{"/ip4/0.0.0.0/tcp/0"} // includes loopback
 			cfg.Network.NoAnnounce = DefaultConfig(profile).Network.NoAnnounce
 			cfg.Network.AnnounceAdd = []string{own}
 			n := start(t, cfg)

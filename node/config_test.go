@@ -23,7 +23,7 @@ func TestDefaultsAreValid(t *testing.T) {
 	}
 }
 
-func TestLocalProfileStaysOnTheMachine(t *testing.T) {
+func TestLocalProfileUsesOnlyLoopback(t *testing.T) {
 	c := DefaultConfig(ProfileLocal)
 	for _, addr := range c.Network.Listen {
 		require.True(t, strings.HasPrefix(addr, "/ip4/127.0.0.1/"), addr)
@@ -39,7 +39,7 @@ func TestLocalProfileStaysOnTheMachine(t *testing.T) {
 	}, faultFields(t, c.Validate()))
 }
 
-func TestUnknownProfileIsAFault(t *testing.T) {
+func TestUnknownProfileIsRejected(t *testing.T) {
 	c := DefaultConfig("moon")
 	err := c.Validate()
 	require.Equal(t, []string{"profile"}, faultFields(t, err))
@@ -58,7 +58,7 @@ func TestValidateNamesEachFault(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		set   func(*Config)
-		fault string // field; "": valid
+		fault string // the invalid field, or "" if the configuration is valid
 	}{
 		{"a name of 64 bytes", func(c *Config) { c.Node.Name = strings.Repeat("n", 64) }, ""},
 		{"a name of 65 bytes", func(c *Config) { c.Node.Name = strings.Repeat("n", 65) }, "node.name"},
@@ -194,8 +194,8 @@ func TestValidateReportsAllFaultsAtOnce(t *testing.T) {
 		`  log.level = "": must be debug, info, warn or error`)
 }
 
-// A single bad bootstrap address is told by its own slug; among other faults it is one of the list.
-func TestBadBootstrapKeepsItsSlug(t *testing.T) {
+// A single invalid bootstrap address is reported with its own error code. With other faults, it is listed among them.
+func TestInvalidBootstrapAddressKeepsItsErrorCode(t *testing.T) {
 	c := DefaultConfig(ProfileLAN)
 	c.Network.Bootstrap = []string{"127.0.0"}
 	err := c.Validate()
@@ -211,7 +211,7 @@ func TestBadBootstrapKeepsItsSlug(t *testing.T) {
 }
 
 // The keys of config.toml and of the environment come from the tags, so each field needs one.
-func TestEveryFieldHasAKey(t *testing.T) {
+func TestEveryConfigFieldHasATOMLKey(t *testing.T) {
 	c := reflect.TypeFor[Config]()
 	for i := range c.NumField() {
 		section := c.Field(i)
@@ -237,7 +237,7 @@ func faultFields(t *testing.T, err error) []string {
 	return fields
 }
 
-func TestWhatMakesANodeQuietIsAllowedAndKeepsWhatIsSlowerStill(t *testing.T) {
+func TestQuietModeIsValidAndKeepsLongerIntervals(t *testing.T) {
 	cfg := replica.DefaultConfig("test")
 	applyQuiet(&cfg)
 	require.NoError(t, cfg.Validate())

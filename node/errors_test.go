@@ -35,7 +35,7 @@ func TestExplanationsAreSortedAndUnique(t *testing.T) {
 	}
 }
 
-// Every constant Code... of the package has its explanation, so NewError cannot panic for one of them.
+// Every Code constant of the package must have an explanation, or NewError would panic for it.
 func TestEveryCodeIsExplained(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "errors.go", nil, 0)
 	require.NoError(t, err)
@@ -60,7 +60,7 @@ func TestEveryCodeIsExplained(t *testing.T) {
 	require.Equal(t, len(explanations), codes)
 }
 
-func TestExplainUnknown(t *testing.T) {
+func TestUnknownErrorCodeHasNoExplanation(t *testing.T) {
 	_, ok := Explain("no-such-slug")
 	require.False(t, ok)
 	require.Panics(t, func() { _ = NewError("no-such-slug", nil, "x", "") })

@@ -28,9 +28,9 @@ const (
 
 // Check is the result of one health or readiness check.
 type Check struct {
-	Name    string // one word
+	Name    string // a one-word name
 	Status  string // CheckOK, CheckWarn or CheckFail
-	Detail  string // the finding, human-readable
+	Detail  string // human-readable result
 	Lines   []string
 	Hint    string // how to fix a warning or failure; may be empty
 	Measure *Measure

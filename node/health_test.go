@@ -23,7 +23,7 @@ func statuses(checks []Check) map[string]string {
 	return all
 }
 
-func TestANodeIsReadyOnceItHasSyncedAndStaysSoWithoutPeers(t *testing.T) {
+func TestNodeIsReadyAfterSyncAndStaysReadyWithoutPeers(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	require.Equal(t, map[string]string{"started": "ok", "identity": "ok", "storage": "ok", "sync": "ok"}, statuses(a.Readiness(t.Context())))
 	cfg := localConfig(t, "b")
@@ -50,7 +50,7 @@ func TestANodeThatHasStoppedIsNotReady(t *testing.T) {
 	require.Equal(t, map[string]string{"started": "fail"}, statuses(a.Health(t.Context())))
 }
 
-func TestTheIdentityIsCheckedAsTheNextStartWillReadIt(t *testing.T) {
+func TestHealthChecksTheIdentityFileOnDisk(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	file := a.cfg.IdentityPath()
 	identity := func() Check { return a.Health(t.Context())[0] }
@@ -70,7 +70,7 @@ func TestTheIdentityIsCheckedAsTheNextStartWillReadIt(t *testing.T) {
 	require.Contains(t, identity().Detail, "different key")
 }
 
-func TestReachFollowsFromTheAddressesThatAreTold(t *testing.T) {
+func TestReachabilityIsDerivedFromAdvertisedAddresses(t *testing.T) {
 	for status, addrs := range map[string][]string{
 		ReachPublic:  {"/ip4/192.168.1.2/tcp/4747", "/ip4/8.8.8.8/udp/4747/quic-v1"},
 		ReachPrivate: {"/ip4/127.0.0.1/tcp/4747", "/ip4/8.8.8.8/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"},
@@ -83,13 +83,13 @@ func TestReachFollowsFromTheAddressesThatAreTold(t *testing.T) {
 	}
 }
 
-func TestMembersTellTheirAddressesAndWhatTheySpeak(t *testing.T) {
+func TestMembersPublishTheirAddressesAndProtocolVersion(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
 	b := start(t, cfg)
 	var told Reach
-	require.Eventually(t, func() bool { // a tells its addresses soon after its start
+	require.Eventually(t, func() bool { // a publishes its addresses shortly after it starts
 		reach, err := b.Reach(deadline(t))
 		told = reach[a.Info().ID]
 		return err == nil && told.Protocol > 0

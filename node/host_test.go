@@ -11,8 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// BenchmarkFullBootstrap is how long 100 nodes that start at once take until each knows all, when the only one that they are told of
-// keeps 16 connections.
+// BenchmarkFullBootstrap measures how long 100 nodes that start together take to all know each other, when their only
+// bootstrap peer keeps at most 16 connections.
 func BenchmarkFullBootstrap(b *testing.B) {
 	const limit, newcomers = 16, 100
 	for range b.N {
@@ -43,7 +43,7 @@ func BenchmarkFullBootstrap(b *testing.B) {
 	}
 }
 
-// Neither the connection manager nor a node that is full closes a protected connection.
+// Neither the connection manager nor a node at its peer limit closes a protected connection.
 func TestMeshAndBootstrapPeersAreProtected(t *testing.T) {
 	first := start(t, localConfig(t, "first"))
 	cfg := localConfig(t, "second")

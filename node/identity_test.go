@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-func TestIdentityIsMadeOnceAndPrivate(t *testing.T) {
+func TestIdentityIsCreatedOnceWithPrivatePermissions(t *testing.T) {
 	testseed.SetGlobal(t)
 	file := filepath.Join(t.TempDir(), "new", "identity.key")
 	_, err := LoadIdentity(file)
@@ -48,7 +48,7 @@ func TestIdentityIsMadeOnceAndPrivate(t *testing.T) {
 	require.Len(t, left, 1, "no temporary file is left")
 }
 
-func TestLoadIdentityRefuses(t *testing.T) {
+func TestLoadIdentityRejectsUnusableKeyFiles(t *testing.T) {
 	testseed.SetGlobal(t)
 	secp, _, err := crypto.GenerateSecp256k1Key(rand.Reader)
 	require.NoError(t, err)
@@ -94,7 +94,7 @@ func TestLoadIdentityAcceptsAKeyMountedWithFSGroup(t *testing.T) {
 	require.True(t, made.Equals(loaded))
 }
 
-func TestLockDirAdmitsOne(t *testing.T) {
+func TestLockDirIsExclusive(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	info := LockInfo{PID: 4101, Started: time.Date(2026, 11, 22, 4, 12, 0, 0, time.UTC), API: "unix:/run/x.sock"}
 	release, err := LockDir(dir, info)
@@ -168,7 +168,7 @@ func TestLongHomeGetsAShortSocket(t *testing.T) {
 	require.Equal(t, "/run/user/1000/p2pnode", filepath.Dir(c.Socket))
 }
 
-func TestSocketInASharedPlaceMustBeTheUsersOwn(t *testing.T) {
+func TestSocketInSharedDirectoryMustBelongToTheUser(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", "")
 	own, err := HomePaths(sockettest.Dir(t))
 	require.NoError(t, err)

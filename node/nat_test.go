@@ -20,7 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-// relayed is a node on loopback that nobody is told how to reach directly.
+// relayed returns the configuration of a loopback node that advertises no direct address.
 func relayed(t *testing.T, name string, bootstrap ...string) Config {
 	cfg := localConfig(t, name)
 	cfg.Profile = ProfileLAN
@@ -30,18 +30,19 @@ func relayed(t *testing.T, name string, bootstrap ...string) Config {
 	return cfg
 }
 
-// through is the address of n at a relay.
+// through returns the address of n via relay.
 func (n *running) through(relay string) string {
 	return fmt.Sprintf("%s/p2p-circuit/p2p/%s", relay, n.Info().ID)
 }
 
-// awaitRelay waits until n has a place at a relay: there is no address on loopback that would say so.
+// awaitRelay waits until n has a reservation at relay. It checks the connection's tag, because no relayed address is
+// advertised on loopback.
 func awaitRelay(t *testing.T, n *running, relay peer.ID) {
 	t.Helper()
 	require.Eventually(t, func() bool { return n.host.ConnManager().IsProtected(relay, "autorelay") }, time.Minute, 20*time.Millisecond)
 }
 
-// awaitPeer waits until what n says of its connection to p is ok.
+// awaitPeer waits until n has a connection to id that satisfies ok.
 func (n *running) awaitPeer(t *testing.T, id peer.ID, ok func(Peer) bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -49,7 +50,7 @@ func (n *running) awaitPeer(t *testing.T, id peer.ID, ok func(Peer) bool) {
 	}, time.Minute, 20*time.Millisecond)
 }
 
-// relaying is a node on loopback that relays for members.
+// relaying returns the configuration of a loopback node that relays for members.
 func relaying(t *testing.T) Config {
 	cfg := localConfig(t, "relay")
 	cfg.Profile = ProfileLAN
@@ -57,7 +58,8 @@ func relaying(t *testing.T) Config {
 	return cfg
 }
 
-// strangersRelay is a libp2p host that relays for anybody, with libp2p's limits, and its address.
+// strangersRelay starts a plain libp2p host that relays for any peer with the default limits, and returns it with its
+// address.
 func strangersRelay(t *testing.T) (host.Host, string) {
 	h, err := libp2p.New(libp2p.Identity(testseed.Key(t)),
 		libp2p.ListenAddrStrings("/ip4/127.0.0.1/udp/0/quic-v1"), libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic())
@@ -71,12 +73,12 @@ func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
 	a := start(t, relayed(t, "a", r.address()))
 	awaitRelay(t, a, r.Info().ID)
 	b := start(t, relayed(t, "b", a.through(r.address())))
-	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed && len(p.Mesh) > 0 }) // gossipsub leaves out limited ones
+	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed && len(p.Mesh) > 0 }) // gossipsub ignores limited connections
 	pong, err := b.Ping(t.Context(), a.Info().ID)
 	require.NoError(t, err)
 	require.Equal(t, r.Info().ID, pong.Relay)
 
-	const size = 1 << 20 // eight times what a stranger's relay lets through
+	const size = 1 << 20 // eight times the default limit of a relay
 	a.host.SetStreamHandler("/test/bulk", func(s network.Stream) {
 		defer s.Close()
 		s.Write(make([]byte, size))
@@ -88,7 +90,7 @@ func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
 	require.EqualValues(t, size, came)
 }
 
-func TestTheRelayOfAMemberHasNoPlaceForAStranger(t *testing.T) {
+func TestMemberRelayRefusesReservationsOfNonMembers(t *testing.T) {
 	relay, err := peer.AddrInfoFromString(start(t, relaying(t)).address())
 	require.NoError(t, err)
 	stranger, _ := strangersRelay(t)
@@ -96,7 +98,7 @@ func TestTheRelayOfAMemberHasNoPlaceForAStranger(t *testing.T) {
 	require.ErrorContains(t, err, "PERMISSION_DENIED")
 }
 
-func TestWhoGetsNoPlaceFromMembersAsksAStranger(t *testing.T) {
+func TestNodeUsesNonMemberRelayIfMembersRefuseAReservation(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a relay reservation in real time")
 	}
@@ -109,7 +111,7 @@ func TestWhoGetsNoPlaceFromMembersAsksAStranger(t *testing.T) {
 	awaitRelay(t, a, stranger.ID())
 }
 
-func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
+func TestStateConvergesThroughLimitedNonMemberRelay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for a relay reservation in real time")
 	}
@@ -119,7 +121,7 @@ func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
 	b := start(t, relayed(t, "b", a.through(relay)))
 	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed })
 	require.Equal(t, network.Limited, b.host.Network().Connectedness(a.Info().ID))
-	require.Eventually(t, func() bool { // they watch each other
+	require.Eventually(t, func() bool { // they monitor each other
 		members, err := b.Replica().Members(t.Context())
 		require.NoError(t, err)
 		return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == a.Info().ID && m.Neighbour })
@@ -132,7 +134,7 @@ func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
 	b.awaitValue(t, "key/99", "value")
 	t.Logf("100 keys have crossed it after %v", time.Since(began))
 
-	// More than the relay lets through on one connection.
+	// Write more than the relay allows on one connection.
 	large := strings.Repeat("x", 60<<10)
 	for i := range 5 {
 		_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("large/%d", i), []byte(large), replica.WriteOptions{})

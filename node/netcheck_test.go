@@ -20,7 +20,7 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
 	b := start(t, cfg)
-	require.NoError(t, b.Replica().AwaitSync(deadline(t))) // so there is a witness
+	require.NoError(t, b.Replica().AwaitSync(deadline(t))) // so that a dial-back peer is connected
 	c, err := b.Netcheck(deadline(t), "")
 	require.NoError(t, err)
 	require.Equal(t, []Cause{}, c.Causes, "not null in JSON")
@@ -58,7 +58,7 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 	require.Contains(t, c.Verdict, "ask again in 5s")
 }
 
-func TestNetcheckWithoutANode(t *testing.T) {
+func TestNetcheckWorksWithoutARunningNode(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
@@ -82,12 +82,12 @@ func TestNetcheckWithoutANode(t *testing.T) {
 	require.Equal(t, CheckFail, c.Status)
 	require.Equal(t, CodeBootstrapUnreachable, c.Cause)
 
-	cfg = a.cfg // others would take the host for the node that runs: it has its key
+	cfg = a.cfg // the temporary host would have the running node's key, and peers would confuse them
 	_, err = NetcheckWithout(deadline(t), cfg, Options{}, nil)
 	requireCode(t, err, CodeDataDirLocked, ExitConflict)
 }
 
-func TestNobodyHasANodeSearchItsOwnNetworkByName(t *testing.T) {
+func TestDialbackRefusesDNSNameOfAPrivateAddress(t *testing.T) {
 	names, err := madns.NewResolver(madns.WithDefaultResolver(&madns.MockResolver{
 		IP: map[string][]net.IPAddr{"a.example.org": {{IP: net.IPv4(127, 0, 0, 2)}}},
 	}))

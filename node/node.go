@@ -57,8 +57,8 @@ import (
 // storeFile is the name of the state store in the data directory.
 const storeFile = "state.db"
 
-// How long a starting node waits for a first sync before it publishes. The sync tells it what it published in earlier runs,
-// and whether another process is using its key.
+// How long a starting node waits for a first sync before it publishes. The sync shows what it published in earlier
+// runs, and whether another process is using its key.
 const (
 	firstSync = 5 * time.Second // with bootstrap or remembered peers
 	linkSync  = 2 * time.Second // with a previously used key and mDNS; local peers respond within 1 s

@@ -37,10 +37,10 @@ func localConfig(t testing.TB, name string) Config {
 	return cfg
 }
 
-// running is a node that runs.
+// running is a started node.
 type running struct {
 	*Node
-	stop func() error // in an orderly way
+	stop func() error // stops it gracefully
 }
 
 func start(t testing.TB, cfg Config) *running {
@@ -75,7 +75,7 @@ func startWith(t testing.TB, cfg Config, opts Options) *running {
 	return &running{n, stop}
 }
 
-// address is where others reach n.
+// address returns the multiaddr at which other nodes reach n.
 func (n *running) address() string {
 	return fmt.Sprintf("%s/p2p/%s", n.Info().Listen[0], n.Info().ID)
 }
@@ -105,7 +105,7 @@ func (n *running) awaitValue(t *testing.T, key, value string) {
 	}
 }
 
-// awaitStatus watches until a member has status.
+// awaitStatus polls until the member id has the given status.
 func (n *running) awaitStatus(t *testing.T, id peer.ID, status string) {
 	t.Helper()
 	ctx := deadline(t)
@@ -120,12 +120,12 @@ func (n *running) awaitStatus(t *testing.T, id peer.ID, status string) {
 		select {
 		case <-ctx.Done():
 			t.Fatalf("%s is not %s", id, status)
-		case <-time.After(20 * time.Millisecond): // a transition may have come before a watch of them began
+		case <-time.After(20 * time.Millisecond): // poll, because a watch could start after the transition
 		}
 	}
 }
 
-func TestNodesFormANetworkAndAnOrderlyEndIsLeft(t *testing.T) {
+func TestNodesFormANetworkAndGracefulStopIsSeenAsLeft(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
@@ -170,8 +170,8 @@ func TestARestartedNodeKeepsItsIdentityAndItsState(t *testing.T) {
 	second.awaitValue(t, "color", "teal")
 }
 
-// Before it is ready a node may lack what it said in an earlier life, and would search again what it has searched. An authority
-// that lost its list is not ready until somebody gives it back.
+// Before it is ready, a node may lack the records of its earlier runs and would repeat work. An authority that has lost
+// its access list is not ready until the list is restored.
 func TestANodeDoesNotWorkBeforeItIsReady(t *testing.T) {
 	cfg := localConfig(t, "a")
 	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
@@ -198,7 +198,7 @@ func TestANodeDoesNotWorkBeforeItIsReady(t *testing.T) {
 	require.ErrorIs(t, err, worker.ErrStopped)
 }
 
-func TestANodeWaitsOnlyForWhomItMayMeet(t *testing.T) {
+func TestNodeWaitsForFirstSyncOnlyIfItMayFindPeers(t *testing.T) {
 	id, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
 	own, other := "/ip4/192.0.2.1/tcp/1/p2p/"+id.String(), "/ip4/192.0.2.1/tcp/1/p2p/12D3KooWDimrkjAuckZAjs7EV7C1rDF738DymWfeSQeofAajrZGd"
@@ -221,7 +221,7 @@ func TestANodeWaitsOnlyForWhomItMayMeet(t *testing.T) {
 	}
 }
 
-func TestADamagedStoreIsSaidAndKeptAside(t *testing.T) {
+func TestDamagedStoreIsReportedAndRenamed(t *testing.T) {
 	cfg := localConfig(t, "a")
 	require.NoError(t, start(t, cfg).stop())
 	path := filepath.Join(cfg.DataDir, storeFile)
@@ -240,7 +240,7 @@ func TestADamagedStoreIsSaidAndKeptAside(t *testing.T) {
 	require.Equal(t, "this is no store", string(text))
 }
 
-func TestANodeRemembersAsManyEarlierValuesAsItIsTold(t *testing.T) {
+func TestHistorySettingLimitsEarlierValues(t *testing.T) {
 	cfg := localConfig(t, "a")
 	cfg.State.History = 2
 	n := start(t, cfg)
@@ -270,7 +270,7 @@ func requireCode(t *testing.T, err error, code string, exit int) {
 	require.NotEmpty(t, e.Hint)
 }
 
-func TestATakenPortIsAnErrorNotAShare(t *testing.T) {
+func TestPortInUseIsAnErrorInsteadOfBeingShared(t *testing.T) {
 	for _, kind := range []string{"/ip4/127.0.0.1/tcp/%s", "/ip4/127.0.0.1/udp/%s/quic-v1"} {
 		t.Run(kind, func(t *testing.T) {
 			cfg := localConfig(t, "a")
@@ -285,7 +285,7 @@ func TestATakenPortIsAnErrorNotAShare(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatIsNotHereIsAnErrorUnlessAllowed(t *testing.T) {
+func TestUnavailableListenAddressIsAnErrorUnlessAllowed(t *testing.T) {
 	for _, lost := range []string{"/ip4/192.0.2.1/tcp/0", "/ip4/192.0.2.1/tcp/4747", "/ip4/192.0.2.1/udp/4747/quic-v1"} {
 		t.Run(lost, func(t *testing.T) {
 			cfg := localConfig(t, "a")
@@ -317,7 +317,7 @@ func TestANodeWhoseBootstrapIsDownJoinsWhenItAppears(t *testing.T) {
 
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{address}
-	b := start(t, cfg) // it publishes alone once it has waited for a first sync
+	b := start(t, cfg) // b publishes without peers once its wait for a first sync times out
 	status, err := b.Status(context.Background())
 	require.NoError(t, err)
 	require.False(t, status.Joined)
@@ -369,7 +369,7 @@ func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 	require.Zero(t, d.Owners)
 }
 
-func TestALocalNodeDialsLoopbackAlone(t *testing.T) {
+func TestLocalProfileDialsOnlyLoopback(t *testing.T) {
 	n := start(t, localConfig(t, "a"))
 	id, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
@@ -389,7 +389,8 @@ func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {
 	t.Run("QUIC", func(t *testing.T) { startTwins(t, "/ip4/127.0.0.1/udp/0/quic-v1") })
 }
 
-// startTwins starts a node that listens there, and then a copy of it. Both must say so.
+// startTwins starts a node that listens on listen, and then a second node with the same key. Both must report the
+// duplicate identity.
 func startTwins(t *testing.T, listen string) {
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
@@ -424,7 +425,7 @@ func startTwins(t *testing.T, listen string) {
 	a.awaitValue(t, "color", "teal")
 }
 
-func TestAStartWithoutRoomForANewStoreNamesTheDamagedOne(t *testing.T) {
+func TestFullDiskErrorAtStartNamesTheDamagedStore(t *testing.T) {
 	full := fmt.Errorf("state store: create: %w", syscall.ENOSPC)
 	for _, c := range []struct {
 		err          error

@@ -31,12 +31,12 @@ func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
 	peers, err := bootstrap.ReadPeers(filepath.Join(a.DataDir, "peers.json"), time.Now())
 	require.NoError(t, err)
 	require.Len(t, peers, 2)
-	a.Network.Bootstrap, b.Network.Bootstrap = nil, nil // as good as gone
+	a.Network.Bootstrap, b.Network.Bootstrap = nil, nil // as if the bootstrap peer were gone
 	again, other := start(t, a), start(t, b)
 	again.awaitStatus(t, other.Info().ID, "alive")
 }
 
-func TestDamagedRememberedPeersCostNoStart(t *testing.T) {
+func TestDamagedPeerCacheDoesNotPreventStart(t *testing.T) {
 	cfg := localConfig(t, "a")
 	require.NoError(t, os.MkdirAll(cfg.DataDir, 0o700))
 	path := filepath.Join(cfg.DataDir, "peers.json")

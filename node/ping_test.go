@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-func TestPingTakesTheWayOfTheConnection(t *testing.T) {
+func TestPingUsesTheExistingConnection(t *testing.T) {
 	a, b := start(t, localConfig(t, "a")), start(t, localConfig(t, "b"))
 	ctx := deadline(t)
 	_, err := a.Ping(ctx, b.Info().ID)
@@ -34,7 +34,7 @@ func TestPingTakesTheWayOfTheConnection(t *testing.T) {
 	require.True(t, was)
 }
 
-func TestConnectDoesNotTrustAConnectionToWhoIsSilent(t *testing.T) {
+func TestConnectDoesNotTrustAnUnresponsiveConnection(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	killed, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestConnectDoesNotTrustAConnectionToWhoIsSilent(t *testing.T) {
 	require.True(t, old[0].IsClosed())
 }
 
-func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
+func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	stranger, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
@@ -56,7 +56,7 @@ func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
 	require.Equal(t, CodePeerUnreachable, fault.Code)
 	require.Contains(t, fault.Detail, "no address")
 
-	for range 2 { // the second time in spite of the swarm's back-off
+	for range 2 { // the second attempt must bypass the swarm's dial backoff
 		require.ErrorAs(t, a.Connect(deadline(t), peer.AddrInfo{ID: stranger, Addrs: []multiaddr.Multiaddr{
 			multiaddr.StringCast("/ip4/127.0.0.1/tcp/1"), a.Info().Listen[0],
 		}}), &fault)
@@ -65,7 +65,7 @@ func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
 	}
 }
 
-func TestRelayOfAnAddress(t *testing.T) {
+func TestRelayOfExtractsTheRelayID(t *testing.T) {
 	const relay = "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C"
 	require.Equal(t, relay, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1/p2p/"+relay+"/p2p-circuit")).String())
 	require.Empty(t, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1")))

@@ -274,7 +274,7 @@ var terseHistories = map[string]func(s *terseNet){
 	},
 }
 
-func TestSubscriptionBelongsToThePeer(t *testing.T) {
+func TestSubscriptionIsTrackedPerPeerNotPerConnection(t *testing.T) {
 	for _, access := range []string{openToAll, asFeed} {
 		for name, history := range terseHistories {
 			t.Run(access+"/"+name, func(t *testing.T) {
@@ -287,7 +287,7 @@ func TestSubscriptionBelongsToThePeer(t *testing.T) {
 }
 
 // Changes on the topic members are not pushed, so a subscriber gets those of other members only after a graft.
-func TestGraftThroughARelayCounts(t *testing.T) {
+func TestGraftSentThroughARelayAppliesToTheDirectConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, openToAll, 2)
 		h := s.newTerseHost(testseed.Key(t), libp2p.EnableRelay())

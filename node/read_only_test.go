@@ -18,7 +18,7 @@ import (
 )
 
 // The member names itself as a second authority, so none of its own checks stops it.
-func TestOthersRefuseAReadOnlyMemberThatTriesAnyway(t *testing.T) {
+func TestPeersRejectReadOnlyMemberThatBypassesItsOwnChecks(t *testing.T) {
 	nodes := underFirst(t, 3, func(i int, cfg *Config, ids []string) {
 		cfg.Consensus.Voters, cfg.Work.Enabled = ids[:1], i == 2
 		if i == 2 {

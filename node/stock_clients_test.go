@@ -111,7 +111,7 @@ func TestAnAppWithManyTopicsReceivesRumors(t *testing.T) {
 	n.writeUntilHeard(t, subs...)
 }
 
-func TestAPeerWithManyProtocolsIsKnownByTheOnesThatMatter(t *testing.T) {
+func TestPeerstoreKeepsRelevantProtocolsOfPeerWithMany(t *testing.T) {
 	n, h := start(t, localConfig(t, "node")), stockHost(t)
 	for i := range 200 {
 		h.SetStreamHandler(protocol.ID(fmt.Sprint("/app/", i)), func(s network.Stream) { s.Reset() })

@@ -151,7 +151,7 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 	},
 }
 
-func TestSubscribersKeepWorking(t *testing.T) {
+func TestSubscribersKeepReceivingAcrossNetworkEvents(t *testing.T) {
 	for _, access := range []string{openToAll, byInvite, asFeed} {
 		for _, size := range []int{1, 3} {
 			if size > 1 && testing.Short() {

@@ -137,7 +137,7 @@ func TestSubscriptionGivesAPublisherThatLostItsStoreNothing(t *testing.T) {
 	})
 }
 
-func TestSubscriberThatALimitRefusesIsTold(t *testing.T) {
+func TestSubscriberLearnsThatALimitRefusedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, asFeed, 1)
 		s.stopMembers(s.entry())

@@ -16,8 +16,8 @@ import (
 // fakeAccess is the access list of a fakeNode.
 type fakeAccess struct {
 	list    replica.AccessList
-	granted []gossipstate.ID // who takes part
-	err     error            // of every change
+	granted []gossipstate.ID // peers that have been granted membership
+	err     error            // returned by every change
 	forgot  []peer.ID
 	written []gossipstate.Mutation
 }
@@ -70,7 +70,7 @@ func TestTheAccessListIsShownWithFullIDs(t *testing.T) {
 	require.Equal(t, 2025, list.Rules[2].Since.Year())
 }
 
-func TestChangesOfTheAccessListSayWhatIsToBeWritten(t *testing.T) {
+func TestAccessChangesProduceTheExpectedMutations(t *testing.T) {
 	n := newFakeNode()
 	s := serve(t, n)
 	change := func(c AccessChange) AccessChanged {
@@ -96,9 +96,9 @@ func TestChangesOfTheAccessListSayWhatIsToBeWritten(t *testing.T) {
 	require.Equal(t, []peer.ID{testPeer(2)}, n.forgot)
 }
 
-func TestAnEmptyPeerIsNotEverybody(t *testing.T) {
+func TestRevokeRejectsAnEmptyPeer(t *testing.T) {
 	n := newFakeNode()
-	n.members[1].Name = "" // nor whoever has not said its name
+	n.members[1].Name = "" // an empty peer must not match a member without a name either
 	s := serve(t, n)
 	for _, body := range []string{`{"do":"revoke","peer":"","write":"app/"}`, `{"do":"revoke","peer":""}`} {
 		e := s.raw("POST", "/v1/access", body, "Content-Type", "application/json").problem(t)
@@ -108,7 +108,7 @@ func TestAnEmptyPeerIsNotEverybody(t *testing.T) {
 	require.Equal(t, node.CodeUnknownMember, codeOf(t, err))
 }
 
-func TestARefusedChangeOfTheAccessListSaysWhy(t *testing.T) {
+func TestRejectedAccessChangeReportsTheReason(t *testing.T) {
 	n := newFakeNode()
 	s := serve(t, n)
 	for _, c := range []struct {
@@ -139,7 +139,7 @@ func TestARefusedChangeOfTheAccessListSaysWhy(t *testing.T) {
 	}
 }
 
-func TestAKeyOfOthersNamesItsWriters(t *testing.T) {
+func TestForbiddenWriteErrorNamesTheAllowedWriters(t *testing.T) {
 	n := newFakeNode()
 	s := serve(t, n)
 	n.main().err = &replica.NotAllowedError{Key: "app/x", Prefix: "app/", Writers: []peer.ID{testPeer(2)}}

@@ -130,7 +130,7 @@ func (c *Client) Version(ctx context.Context) (Version, error) {
 
 // MemberFilter selects members. The zero value selects all.
 type MemberFilter struct {
-	Status string // alive, suspect, dead or left; "": all
+	Status string // alive, suspect, dead or left; empty for all
 	Tag    string // NAME, or NAME=VALUE; to require several tags, filter the result with Member.HasTags
 }
 

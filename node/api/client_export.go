@@ -41,11 +41,11 @@ func (c *Client) Export(ctx context.Context, prefix string, out io.Writer) error
 	return nil
 }
 
-// tail passes on what is written and remembers its end.
+// tail is a writer that forwards to out and keeps the last bytes written.
 type tail struct {
 	out  io.Writer
 	last []byte
-	err  error // of out
+	err  error // write error of out
 }
 
 func (t *tail) Write(p []byte) (int, error) {
@@ -56,7 +56,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return n, t.err
 }
 
-// ended reports whether the last line is that of an export.
+// ended reports whether the last line written is the end line of an export.
 func (t *tail) ended() bool {
 	line := lastLine(t.last)
 	return schemaOf(line) == ExportEndSchema
@@ -113,7 +113,8 @@ func upload[T any](ctx context.Context, c *Client, path string, query url.Values
 	return report, err
 }
 
-// source remembers why in could not be read. The transport may read on after the answer.
+// source is a reader that records the read error of in. It needs a lock because the transport may keep reading after
+// the response has arrived.
 type source struct {
 	in  io.Reader
 	mu  sync.Mutex

@@ -15,10 +15,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
-// etag is a version as it stands in ETag and If-Match.
+// etag formats a version for the ETag and If-Match headers.
 func etag(v Uint64) string { return `"` + v.String() + `"` }
 
-// Where keys are: each is the rest of a path.
+// URL path prefixes that are followed by a key.
 const (
 	stateKeys = "/v1/state/"
 	proofKeys = "/v1/proof/"
@@ -28,7 +28,7 @@ func keyPath(prefix, key string) string    { return apiclient.KeyPath(prefix, ke
 func durationParam(d time.Duration) string { return apiclient.DurationParam(d) }
 func params(pairs ...string) url.Values    { return apiclient.Params(pairs...) }
 
-// params is params with the client's topic.
+// params builds a query from name-value pairs, and adds the client's topic.
 func (c *Client) params(pairs ...string) url.Values {
 	v := params(pairs...)
 	if c.topic != "" {
@@ -42,7 +42,7 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 	return req, clientError(err)
 }
 
-// get fetches path and decodes the answer.
+// get fetches path and decodes the response.
 func get[T any](ctx context.Context, c *Client, path string, query url.Values) (T, error) {
 	return call[T](ctx, c, http.MethodGet, path, query)
 }
@@ -70,7 +70,7 @@ func callJSON[T any](ctx context.Context, c *Client, method, path string, query 
 	return do[T](c, req)
 }
 
-// do sends req and decodes the answer.
+// do sends req and decodes the response.
 func do[T any](c *Client, req *http.Request) (T, error) {
 	var v T
 	body := takeBuffer()
@@ -89,7 +89,7 @@ func decodeResponse(path string, body []byte, v any) error {
 	return nil
 }
 
-// roundTrip sends req and gives the body of an answer that is no error.
+// roundTrip sends req and returns the body of a successful response.
 func (c *Client) roundTrip(req *http.Request) ([]byte, error) {
 	var body bytes.Buffer
 	if err := c.roundTripInto(&body, req); err != nil {
@@ -140,7 +140,7 @@ func clientError(err error) error {
 
 type rawEvent = apiclient.Event
 
-// stream yields the events of a stream but its pings.
+// stream yields the events of a stream, except pings.
 func (c *Client) stream(ctx context.Context, path string, query url.Values) iter.Seq2[rawEvent, error] {
 	return c.streamOf(ctx, http.MethodGet, path, query)
 }

@@ -21,13 +21,13 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// protocol is the range of wire versions this program speaks: version 1 of every stream and topic.
+// protocol is the range of wire versions that this program supports: version 1 of every stream and topic.
 var protocol = Protocol{Speaks: 1, Min: 1, Max: 1}
 
-// maxPhi caps phi, which grows without end while a member is silent.
+// maxPhi caps phi, which grows without bound while a member is silent.
 const maxPhi = 1e6
 
-// finite is x as JSON can carry it: no infinity, and 0 for what is no number.
+// finite makes x representable in JSON. It clamps infinities and replaces NaN by 0.
 func finite(x float64) float64 {
 	if math.IsNaN(x) {
 		return 0
@@ -35,7 +35,7 @@ func finite(x float64) float64 {
 	return min(max(x, -math.MaxFloat64), math.MaxFloat64)
 }
 
-// list is s converted by f, never nil: empty lists are [] in JSON.
+// list maps f over s. The result is never nil, so that an empty list is encoded as [].
 func list[S, T any](s []S, f func(S) T) []T {
 	out := make([]T, len(s))
 	for i := range s {
@@ -44,7 +44,7 @@ func list[S, T any](s []S, f func(S) T) []T {
 	return out
 }
 
-// text is id in full, "" when there is none.
+// text returns the full text form of id, or "" for the empty ID.
 func text(id peer.ID) string {
 	if id == "" {
 		return ""
@@ -52,7 +52,7 @@ func text(id peer.ID) string {
 	return id.String()
 }
 
-// stamp is t to the millisecond.
+// stamp truncates t to milliseconds.
 func stamp(t time.Time) Time { return Time{t.Truncate(time.Millisecond)} }
 
 func versionOf(i node.Info) Version {
@@ -85,7 +85,7 @@ func nodeInfoOf(i node.Info) NodeInfo {
 	return n
 }
 
-// statusOfNode converts all of a Status but its running jobs.
+// statusOfNode converts a node.Status. It leaves out the running jobs.
 func statusOfNode(st node.Status) Status {
 	i := st.Info
 	out := Status{
@@ -165,7 +165,7 @@ func peerOf(p node.Peer) Peer {
 // maxAddrs bounds the addresses of a member that are listed: ordinary nodes have fewer than ten.
 const maxAddrs = 16
 
-// memberOf converts a member; skew is the difference of clocks to warn of.
+// memberOf converts a member. skew is the clock offset beyond which the member is marked as skewed.
 func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	out := Member{
 		ID: text(m.ID), Name: m.Name, Self: m.Self, Status: m.Status, Phi: min(finite(m.Phi), maxPhi),
@@ -189,7 +189,7 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	}
 	out.Version, _ = strings.CutPrefix(m.Agent, "p2pnode/")
 	if out.Version == m.Agent {
-		out.Version = "" // another program's
+		out.Version = "" // the agent is not p2pnode
 	}
 	if m.ClockKnown {
 		out.ClockOffset = inSeconds(&m.Clock)
@@ -199,8 +199,8 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	return out
 }
 
-// began is when a generation was made: nodes put the seconds since 1970 above 16 bits of chance. It is none for a generation
-// that says before 2020 or after tomorrow, which was made in another way, or by a clock that is of no use.
+// began returns when a generation was created. A generation holds the Unix time in seconds above 16 random bits. A time
+// before 2020 or over a day ahead comes from another scheme or a wrong clock, and yields the zero Time.
 func began(generation uint64) Time {
 	at := time.Unix(int64(generation>>16), 0)
 	if at.Year() < 2020 || time.Until(at) > 24*time.Hour {
@@ -209,7 +209,7 @@ func began(generation uint64) Time {
 	return Time{at}
 }
 
-// inSeconds is d in seconds, nil for nil.
+// inSeconds converts d to seconds. It returns nil if d is nil.
 func inSeconds(d *time.Duration) *float64 {
 	if d == nil {
 		return nil
@@ -246,13 +246,13 @@ func valueOwnedBy(owner ownerFields, v *replica.Value) Value {
 	}
 	out.Value = v.Value
 	if out.Value == nil {
-		out.Value = []byte{} // an empty value is "", null is none
+		out.Value = []byte{} // encode an empty value as "", because null means no value
 	}
 	out.Text = printed(v.Value)
 	return out
 }
 
-// printed is b as text when it is printable, else nil.
+// printed returns b as a string if it is printable, and nil otherwise.
 func printed(b []byte) *string {
 	if !printable(b) {
 		return nil
@@ -277,7 +277,7 @@ func versionsOf(v replica.Versions) Versions {
 	return out
 }
 
-// changeOf converts what a Put, Deleted or Lost event says.
+// changeOf converts a Put, Deleted or Lost event.
 func changeOf(e replica.Event) Change {
 	c := Change{Value: valueOf(e.New), Remote: e.Remote, Cause: string(e.Cause), Why: e.Why()}
 	if e.Old.Key != "" {
@@ -294,7 +294,7 @@ func digestOf(d replica.Digest) Digest {
 	}
 }
 
-// agreementsOf compares what the members answered with own. names gives their names.
+// agreementsOf compares the digests that the members returned with own. names maps their IDs to their names.
 func agreementsOf(own replica.Digest, answers []replica.Agreement, names map[peer.ID]string) Agreements {
 	out := Agreements{Digest: digestOf(own), Members: make([]Agreement, 0, len(answers)), Agree: 1, Of: 1}
 	for _, a := range answers {

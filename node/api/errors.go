@@ -17,7 +17,7 @@ type Error struct {
 	Detail    string   `json:"detail"`
 	Lines     []string `json:"lines,omitempty"` // further details, such as one line for each address that was tried
 	Hint      string   `json:"hint,omitempty"`
-	Code      string   `json:"code"` // a slug of `p2pnode errors`
+	Code      string   `json:"code"` // one of the codes that `p2pnode errors` lists
 	Key       string   `json:"key,omitempty"`
 	Version   *Uint64  `json:"version,omitempty"` // the key's version, for version-conflict and not-seen
 	Instance  string   `json:"instance,omitempty"`
@@ -55,7 +55,7 @@ func (e *Error) GetStatus() int { return e.Status }
 // ContentType returns the media type of the response. It implements huma.ContentTypeFilter.
 func (e *Error) ContentType(string) string { return "application/problem+json" }
 
-// statusOf gives the HTTP status of a code, 500 of one that the API has no status for.
+// statusOf returns the HTTP status for an error code, or 500 if the code has none.
 func statusOf(code string) int {
 	if e, ok := node.Explain(code); ok && e.Status != 0 {
 		return e.Status
@@ -63,7 +63,7 @@ func statusOf(code string) int {
 	return http.StatusInternalServerError
 }
 
-// problem makes an Error of a code.
+// problem returns an Error with the given code.
 func problem(code, detail, hint string) *Error {
 	return &Error{
 		Type:   "urn:p2pnode:error:" + code,
@@ -75,7 +75,7 @@ func problem(code, detail, hint string) *Error {
 	}
 }
 
-// title is the code as words: "value-too-large" is "Value too large".
+// title converts an error code to words: "value-too-large" becomes "Value too large".
 func title(code string) string {
 	words := strings.ReplaceAll(code, "-", " ")
 	return strings.ToUpper(words[:1]) + words[1:]
@@ -89,7 +89,7 @@ const (
 	maxFault   = 256     // bytes of the location and of the message of a Fault
 )
 
-// clip cuts s to maxEcho bytes, at the edge of a rune.
+// clip truncates s to maxEcho bytes, at a rune boundary.
 func clip(s string) string { return clipTo(s, maxEcho) }
 
 func clipTo(s string, limit int) string {

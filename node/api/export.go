@@ -31,7 +31,7 @@ const (
 	MaxLargeExportLine = 128 << 20
 )
 
-// maxEndLine bounds the last line of an export, so that long ones need not be looked through for what they are.
+// maxEndLine is the maximum length of an export's end line, so longer lines need not be parsed to rule that out.
 const maxEndLine = 1 << 10
 
 // maxForeignLines is how many consecutive lines may be blank or not part of an export before the rest is taken for other data. A
@@ -42,7 +42,7 @@ const maxForeignLines = 1000
 type ExportHead struct {
 	Schema   string `json:"schema"` // ExportSchema
 	Network  string `json:"network"`
-	Topic    string `json:"topic"`    // the requested topic; "": all
+	Topic    string `json:"topic"`    // the requested topic; empty for all
 	Prefix   string `json:"prefix"`   // the requested prefix
 	Node     string `json:"node"`     // peer ID of the exporting node
 	Exported string `json:"exported"` // time of the export, RFC 3339
@@ -55,8 +55,8 @@ type ExportedOwner struct {
 	Network    string   `json:"network"`
 	Topic      string   `json:"topic"`
 	Owner      string   `json:"owner"`      // peer id
-	Generation Uint64   `json:"generation"` // of the digest
-	Version    Uint64   `json:"version"`    // of the digest
+	Generation Uint64   `json:"generation"` // generation in the owner's digest
+	Version    Uint64   `json:"version"`    // version in the owner's digest
 	Heard      Uint64   `json:"heard"`      // when the exporting node last heard from the owner, in Unix ms; unsigned; 0: never
 	Updates    [][]byte `json:"updates"`    // base64; the protocol's Update messages from version 0 that form one snapshot, in order
 }
@@ -67,7 +67,7 @@ type ExportEnd struct {
 	Owners Uint64 `json:"owners"` // number of lines between the first and the last
 }
 
-// exportedOwner writes s down.
+// exportedOwner converts s to a line of an export.
 func exportedOwner(network string, s *replica.Snapshot) ExportedOwner {
 	d := s.Digest()
 	o := ExportedOwner{
@@ -166,7 +166,7 @@ func NewExportReader(in io.Reader) (*ExportReader, error) {
 	return r, nil
 }
 
-// schemaOf is the schema that a line names, "" when it names none.
+// schemaOf returns the schema field of a line, or "" if it has none.
 func schemaOf(line []byte) string {
 	var named struct {
 		Schema string `json:"schema"`
@@ -230,7 +230,7 @@ func openLine(line []byte, network string) (*replica.Snapshot, error) {
 // parts are the updates of one owner.
 type parts [][]byte
 
-// finish reads the last line and looks that there is nothing behind it.
+// finish parses the end line and checks that nothing follows it.
 func (r *ExportReader) finish(line []byte) error {
 	var e ExportEnd
 	if err := readObject(line, map[string]any{"schema": &e.Schema, "owners": &e.Owners}); err != nil {
@@ -356,7 +356,7 @@ func (w *exportWriter) end() error {
 	return w.line(ExportEnd{Schema: ExportEndSchema, Owners: Uint64(w.owners)})
 }
 
-// exportHead is the first line of an export that network's node makes now.
+// exportHead returns the first line of an export made by the node self.
 func exportHead(network, self string, o replica.ExportOptions, now time.Time) ExportHead {
 	return ExportHead{
 		Schema: ExportSchema, Network: network, Topic: o.Topic, Prefix: o.Prefix, Node: self, Exported: now.UTC().Format(timeLayout),

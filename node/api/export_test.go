@@ -26,7 +26,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
-// snapshotOf is the state of an owner whose key comes from seed.
+// snapshotOf returns the signed state of an owner whose key is derived from seed.
 func snapshotOf(t testing.TB, seed byte, mutations ...gossipstate.Mutation) *replica.Snapshot {
 	t.Helper()
 	state, owner := signedBy(t, seed, mutations...)
@@ -39,7 +39,7 @@ func snapshotOf(t testing.TB, seed byte, mutations ...gossipstate.Mutation) *rep
 	return s
 }
 
-// largest is the state of an owner at its limits.
+// largest returns the state of an owner at its limits of entries and bytes.
 func largest(t testing.TB) *replica.Snapshot {
 	t.Helper()
 	var m []gossipstate.Mutation
@@ -54,7 +54,7 @@ func largest(t testing.TB) *replica.Snapshot {
 	return snapshotOf(t, 4, m...)
 }
 
-// inParts is a state that takes two updates.
+// inParts returns a state that is large enough to need two updates.
 func inParts(t testing.TB) *replica.Snapshot {
 	t.Helper()
 	var m []gossipstate.Mutation
@@ -64,7 +64,7 @@ func inParts(t testing.TB) *replica.Snapshot {
 	return snapshotOf(t, 3, m...)
 }
 
-// exporting is a server of a node that exports three owners, and the export.
+// exporting starts a server whose node exports three owners, and returns it with the export.
 func exporting(t *testing.T) (*served, string) {
 	n := newFakeNode()
 	n.exports.snapshots = []*replica.Snapshot{
@@ -91,10 +91,10 @@ type recorderWithDeadline struct{ *httptest.ResponseRecorder }
 
 func (recorderWithDeadline) SetWriteDeadline(time.Time) error { return nil }
 
-// lines are those of an export, their ends included.
+// lines splits an export into lines, keeping the line endings.
 func lines(export string) []string { return slices.Collect(strings.Lines(export)) }
 
-// readExport reads an export to its end; bad are the lines that do not hold.
+// readExport reads a whole export. bad describes the lines that failed verification.
 func readExport(in io.Reader) (owners []*replica.Snapshot, bad []string, err error) {
 	r, err := NewExportReader(in)
 	if err != nil {
@@ -135,7 +135,7 @@ func TestExportIsReadBackAsItWasSigned(t *testing.T) {
 	require.Equal(t, owners, again, "the last line end may be missing")
 }
 
-func TestTheLargestOwnerFitsALine(t *testing.T) {
+func TestLargestOwnerFitsInOneExportLine(t *testing.T) {
 	owner := largest(t)
 	export := exportOf(t, owner)
 	require.Less(t, len(lines(export)[1]), MaxExportLine*3/4)
@@ -147,7 +147,7 @@ func TestTheLargestOwnerFitsALine(t *testing.T) {
 	require.Equal(t, owner.Updates(), read[0].Updates())
 }
 
-func TestExportAsksForTopicAndPrefix(t *testing.T) {
+func TestExportPassesTopicAndPrefixToTheNode(t *testing.T) {
 	s := serve(t, newFakeNode())
 	require.NoError(t, s.client.WithTopic("extra").Export(t.Context(), "app/", io.Discard))
 	require.Equal(t, []replica.ExportOptions{{Topic: "extra", Prefix: "app/"}}, s.node.exports.asked)
@@ -157,7 +157,7 @@ func TestExportAsksForTopicAndPrefix(t *testing.T) {
 	require.Empty(t, s.raw("HEAD", "/v1/export", "").body)
 }
 
-func TestExportThatIsCutIsNoExport(t *testing.T) {
+func TestTruncatedExportIsAnError(t *testing.T) {
 	s, _ := exporting(t)
 	s.node.exports.err = replica.ErrStopped
 	var out bytes.Buffer
@@ -176,7 +176,7 @@ type failing struct{}
 func (failing) Write([]byte) (int, error) { return 0, errFailing }
 func (failing) Read([]byte) (int, error)  { return 0, errFailing }
 
-func TestExportLinesThatDoNotHoldAreNamed(t *testing.T) {
+func TestInvalidExportLinesAreReported(t *testing.T) {
 	_, export := exporting(t)
 	edit := func(line int, change func(string) string) string {
 		all := lines(export)
@@ -238,7 +238,7 @@ func swapParts(line string) string {
 	return line[:open] + strings.Join(all, ",") + "]}\n"
 }
 
-// Whatever bit of an owner's line is changed, no other state than the one signed comes out of it.
+// Flipping any bit of an owner's line must never yield a state other than the signed one.
 func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
 	want := snapshotOf(t, 2, gossipstate.Mutation{Key: "a", Value: []byte("1")})
 	all := lines(exportOf(t, want))
@@ -256,7 +256,7 @@ func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
 	}
 }
 
-func TestImportTellsWhatBecameOfEachLine(t *testing.T) {
+func TestImportReportsTheResultOfEachLine(t *testing.T) {
 	s, export := exporting(t)
 	all := lines(export)
 	all[2] = strings.Replace(all[2], `"version":"1"`, `"version":"9"`, 1)
@@ -275,7 +275,7 @@ func TestImportTellsWhatBecameOfEachLine(t *testing.T) {
 	require.Equal(t, s.node.exports.snapshots[2:], s.node.exports.taken)
 }
 
-func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
+func TestImportSuggestsAFixForEachRejection(t *testing.T) {
 	s, export := exporting(t)
 	for _, tt := range []struct {
 		result replica.ImportResult
@@ -311,8 +311,8 @@ func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
 	require.Equal(t, node.CodeStopped, codeOf(t, err))
 }
 
-// Not even when the export was cut: the lines before count.
-func TestAnImportIsNotDoneBeforeItIsOnDisk(t *testing.T) {
+// This also applies to a truncated export, because its complete lines are imported.
+func TestImportFailsIfItCannotBeStored(t *testing.T) {
 	s, export := exporting(t)
 	s.node.exports.unstored = fmt.Errorf("%w: %w", replica.ErrNotStored, syscall.ENOSPC)
 	for _, text := range []string{export, export[:len(export)-10]} {
@@ -322,7 +322,7 @@ func TestAnImportIsNotDoneBeforeItIsOnDisk(t *testing.T) {
 	}
 }
 
-func TestImportOfWhatIsNoneChangesNothing(t *testing.T) {
+func TestImportOfInvalidFileChangesNothing(t *testing.T) {
 	s, export := exporting(t)
 	for _, tt := range []struct{ export, want string }{
 		{"", "the file is empty"},
@@ -339,7 +339,7 @@ func TestImportOfWhatIsNoneChangesNothing(t *testing.T) {
 	require.ErrorIs(t, err, errFailing)
 }
 
-func TestImportTellsOfAHundredProblemsAndCountsTheOthers(t *testing.T) {
+func TestImportListsAHundredProblemsAndCountsTheRest(t *testing.T) {
 	s, export := exporting(t)
 	all := lines(export)
 	text := all[0] + strings.Repeat("{}\n", 250) + `{"schema":"p2pnode.export-end/v1","owners":"250"}` + "\n"
@@ -351,7 +351,7 @@ func TestImportTellsOfAHundredProblemsAndCountsTheOthers(t *testing.T) {
 	require.Equal(t, 101, report.Problems[99].Line)
 }
 
-// An export of any size is read in the memory of one line.
+// Reading an export of any size needs only enough memory for one line.
 func TestImportNeedsTheMemoryOfOneLine(t *testing.T) {
 	_, export := exporting(t)
 	all := lines(export)
@@ -370,7 +370,7 @@ func TestImportNeedsTheMemoryOfOneLine(t *testing.T) {
 	require.Equal(t, read(2), read(owners))
 }
 
-// FuzzReadExport replaces a part of a good export: what is read from it is what was signed, or nothing.
+// FuzzReadExport replaces part of a valid export, and checks that reading it yields either the signed state or nothing.
 func FuzzReadExport(f *testing.F) {
 	want := snapshotOf(f, 1, someKeys()...)
 	good := []byte(exportOf(f, want))

@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// fail makes an answer of an error of the node. key is the key it is about, "" when none.
+// fail converts an error of the node to an API error. key is the key concerned, or "".
 func (s *Server) fail(err error, key string) *Error {
 	e := s.classify(err, key)
 	e.Key = clip(key)
@@ -112,14 +112,14 @@ func versionConflict(c *replica.ConflictError) *Error {
 	return e
 }
 
-// invalid says that one parameter is wrong.
+// invalid returns a validation error for one parameter.
 func invalid(location, value, message string) *Error {
 	e := problem(node.CodeValidation, "the request is not valid", "")
 	e.Errors = []Fault{{Location: location, Message: message, Value: clip(value)}}
 	return e
 }
 
-// transformError makes of huma's errors, and of ours, the problem document that is sent.
+// transformError converts huma's errors and this package's errors to the problem document that is sent.
 func (s *Server) transformError(hc huma.Context, _ string, body any) (any, error) {
 	r, _ := humago.Unwrap(hc)
 	var e Error
@@ -141,7 +141,7 @@ func fromHuma(m *huma.ErrorModel, op *huma.Operation) *Error {
 	e := problem(codeOfStatus(m.Status), m.Detail, "see /openapi.json")
 	switch m.Status {
 	case http.StatusRequestEntityTooLarge:
-		// huma counts the byte that shows that there are too many.
+		// huma rejects a body of exactly MaxBodyBytes, so the limit is one byte less.
 		e = valueTooLarge(fmt.Sprintf("the body is larger than %d bytes", op.MaxBodyBytes-1))
 	case http.StatusUnprocessableEntity, http.StatusBadRequest, http.StatusUnsupportedMediaType:
 		e.Detail = "the request is not valid"

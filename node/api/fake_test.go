@@ -23,12 +23,12 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// testPeer is the n-th of a fixed row of Ed25519 identities.
+// testPeer returns the nth peer ID of a fixed sequence of Ed25519 identities.
 func testPeer(n byte) peer.ID {
 	return replica.PeerOf(gossipstate.ID(sha256.Sum256([]byte{n})))
 }
 
-// fakeNode is a node in memory: what is written is read back, watched and listed as replica.Topic says.
+// fakeNode is an in-memory node. Its topics follow the contract of replica.Topic for reading, watching and listing.
 type fakeNode struct {
 	fakeAccess
 	fakeLinks
@@ -166,7 +166,7 @@ func (n *fakeNode) Work(name string) (Jobs, error) {
 	return j, nil
 }
 
-// fakeFeed is how many events a reader of a fakeTopic may be behind.
+// fakeFeed is how many events a watcher of a fakeTopic may fall behind.
 const fakeFeed = 8
 
 // fakeTopic holds the newest entry of every owner under every key.
@@ -179,14 +179,14 @@ type fakeTopic struct {
 	version  gossipstate.Version
 	seq      uint64
 	watchers map[*fakeWatcher]struct{}
-	events   []replica.Event // all there were
+	events   []replica.Event // every event so far
 	dropped  int
-	seen, of int           // what WaitSeen finds
+	seen, of int           // the result of WaitSeen
 	moved    chan struct{} // closed and replaced when seen changes
-	waiting  chan struct{} // gets one when WaitSeen begins to wait
+	waiting  chan struct{} // signalled when WaitSeen starts waiting
 	answers  []replica.Agreement
-	signed   *gossipstate.State // what Prove proves from
-	err      error              // of every call, when set
+	signed   *gossipstate.State // the state that Prove uses
+	err      error              // if set, returned by every call
 }
 
 type fakeWatcher struct {
@@ -203,7 +203,7 @@ func newFakeTopic(name string, self peer.ID) *fakeTopic {
 
 func (t *fakeTopic) Name() string { return t.name }
 
-// winner is the merged view's entry of key.
+// winner returns the entry for key in the merged view.
 func (t *fakeTopic) winner(key string) (replica.Value, bool) {
 	var best replica.Value
 	found := false
@@ -275,7 +275,7 @@ func (t *fakeTopic) put(v replica.Value, remote bool) {
 	t.entries[v.Key][v.Owner] = v
 	now, _ := t.winner(v.Key)
 	if found && now.Owner == old.Owner && now.Clock == old.Clock {
-		return // the merged view is as it was
+		return // the merged view has not changed
 	}
 	t.seq++
 	if found && !old.Deleted && old.Owner != now.Owner {
@@ -374,7 +374,7 @@ func (t *fakeTopic) Watch(ctx context.Context, prefix string) iter.Seq2[replica.
 	}
 }
 
-// snapshot yields what is there and has w follow from then on.
+// snapshot yields the current entries, and registers w for later changes.
 func (t *fakeTopic) snapshot(ctx context.Context, w *fakeWatcher, prefix string, yield func(replica.Event, error) bool) bool {
 	all, err := t.List(ctx, replica.ListOptions{Prefix: prefix})
 	if err != nil {
@@ -393,7 +393,8 @@ func (t *fakeTopic) snapshot(ctx context.Context, w *fakeWatcher, prefix string,
 	return yield(replica.Event{Seq: seq, Kind: replica.Synced}, nil)
 }
 
-// follow yields changes until it has missed some; 0 means that the reader or ctx has ended.
+// follow yields changes until w has missed some, and returns how many. It returns 0 if the consumer stops or ctx is
+// done.
 func (t *fakeTopic) follow(ctx context.Context, w *fakeWatcher, prefix string, yield func(replica.Event, error) bool) uint64 {
 	for {
 		t.mu.Lock()

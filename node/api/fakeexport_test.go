@@ -8,16 +8,16 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// fakeExports is what a fakeNode exports and how it takes an import.
+// fakeExports configures and records the exports and imports of a fakeNode.
 type fakeExports struct {
 	snapshots []*replica.Snapshot
-	err       error // after them
+	err       error // returned after the snapshots
 	asked     []replica.ExportOptions
 	taken     []*replica.Snapshot
 	dryRuns   []bool
-	// take is what becomes of a snapshot; nil: all are applied.
+	// take decides the result of importing a snapshot. If it is nil, every snapshot is applied.
 	take func(*replica.Snapshot) (replica.ImportResult, error)
-	// unstored is why what was taken is not on disk; nil: it is.
+	// unstored, if not nil, is the error from storing the imported snapshots.
 	unstored error
 }
 

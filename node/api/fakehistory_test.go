@@ -12,10 +12,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// fakeMemory is how many numbers back a reader of a fakeTopic may resume.
+// fakeMemory is how many events back a watcher of a fakeTopic may resume.
 const fakeMemory = 3
 
-// History knows every value there ever was.
+// History returns every value that the key has ever had.
 func (t *fakeTopic) History(_ context.Context, key string, owner peer.ID) (replica.Versions, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
-// fakeJobs is the work on one topic in memory. Progress is made by the test.
+// fakeJobs holds the jobs of one topic in memory. The test sets their progress.
 type fakeJobs struct {
 	self nonce.ID
 
@@ -23,8 +23,8 @@ type fakeJobs struct {
 	order []nonce.JobID
 	jobs  map[nonce.JobID]nonce.Progress
 	moved chan struct{} // closed and replaced with every change
-	clock int64         // makes each submission another one
-	err   error         // of Submit, when set
+	clock int64         // makes each submission unique
+	err   error         // if set, returned by Submit
 }
 
 func newFakeJobs(self peer.ID) *fakeJobs {
@@ -42,7 +42,7 @@ func (j *fakeJobs) Submit(_ context.Context, job nonce.Job) (nonce.JobID, error)
 		return nonce.JobID{}, j.err
 	}
 	if job.Target == (nonce.Target{}) {
-		job.Target = nonce.Target{4: 0xff, 5: 0xff} // the genesis block's
+		job.Target = nonce.Target{4: 0xff, 5: 0xff} // the genesis block's target
 	}
 	if job.Cell == 0 {
 		job.Cell = 1 << 20
@@ -58,14 +58,14 @@ func (j *fakeJobs) Submit(_ context.Context, job nonce.Job) (nonce.JobID, error)
 	return id, nil
 }
 
-// set changes a job. The lock is held.
+// set stores a job's progress. The caller must hold j.mu.
 func (j *fakeJobs) set(p nonce.Progress) {
 	j.jobs[p.ID] = p
 	close(j.moved)
 	j.moved = make(chan struct{})
 }
 
-// change lets f change the job id.
+// change applies f to the progress of job id.
 func (j *fakeJobs) change(id nonce.JobID, f func(*nonce.Progress)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -30,7 +30,8 @@ func FuzzParseCursor(f *testing.F) {
 	})
 }
 
-// A stream has the same events however the network cuts it, and none of them has a client crash.
+// FuzzReadEvents checks that a stream yields the same events however it is split into reads, and that no event makes
+// the client panic.
 func FuzzReadEvents(f *testing.F) {
 	f.Add("id: 7\nevent: " + EventPut + "\ndata: {\"key\":\ndata: \"color\"}\n\n: comment\n\nevent: " + EventGap + "\ndata: {}\n\n")
 	read := func(r io.Reader) (all []apiclient.Event) {

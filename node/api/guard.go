@@ -26,7 +26,7 @@ const (
 	rightsKey
 )
 
-// connContext notes a connection, and which user it belongs to.
+// connContext stores the connection, and the user ID of its peer if known, in ctx.
 func connContext(ctx context.Context, conn net.Conn) context.Context {
 	ctx = context.WithValue(ctx, connKey, conn)
 	if uid, ok := peerUID(conn); ok {
@@ -35,14 +35,14 @@ func connContext(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// requestID is the id of the request that ctx belongs to.
+// requestID returns the ID of the request that ctx belongs to.
 func requestID(ctx context.Context) string {
 	id, _ := ctx.Value(requestIDKey).(string)
 	return id
 }
 
-// guard wraps next in what holds for every request: it is counted and logged, a panic becomes an answer, what refuse gives a
-// reason against is not served, and what next answers without a body of its own becomes a problem document.
+// guard is the middleware for every request. It counts and logs the request, rejects it if refuse returns an error, and
+// converts panics and the router's plain-text responses to problem documents.
 func (s *Server) guard(next http.Handler, refuse func(*http.Request) *Error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.active.Add(1)
@@ -81,8 +81,8 @@ func reject(w http.ResponseWriter, r *http.Request, refusal *Error) {
 	writeProblem(w, r, refusal)
 }
 
-// refuse gives the reason why r is not served: it names a host we are not, so that a page may have been led here by
-// its DNS, or it comes from a page that is not ours.
+// refuse returns an error if r has an unknown Host header, which may be a DNS rebinding attack, or is a cross-origin
+// request.
 func (s *Server) refuse(r *http.Request) *Error {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	if !s.allowedHost(strings.ToLower(host)) {
@@ -101,10 +101,10 @@ func (s *Server) refuse(r *http.Request) *Error {
 	return nil
 }
 
-// probes are what anybody may ask at Config.Probes.
+// probes are the paths that are served without a token at Config.Probes.
 var probes = []string{"/metrics", "/livez", "/readyz"}
 
-// refuseAllButProbes gives the reason why r is not served there.
+// refuseAllButProbes returns an error unless r is a GET of one of the probes.
 func refuseAllButProbes(r *http.Request) *Error {
 	if r.Method == http.MethodGet && slices.Contains(probes, r.URL.Path) {
 		return nil
@@ -112,7 +112,8 @@ func refuseAllButProbes(r *http.Request) *Error {
 	return problem(node.CodeNotFound, "this address serves only "+strings.Join(probes, ", "), "use the address of the API")
 }
 
-// keepKey makes r's path one that http.ServeMux does not clean: keys may hold empty, "." and ".." segments.
+// keepKey escapes the key in r's path so that http.ServeMux does not clean it. Keys may contain empty, "." and ".."
+// segments.
 func keepKey(r *http.Request) {
 	for _, prefix := range []string{stateKeys, proofKeys} {
 		if key, ok := strings.CutPrefix(r.URL.Path, prefix); ok && key != "" {
@@ -123,7 +124,7 @@ func keepKey(r *http.Request) {
 
 func (s *Server) panicked(w *answerWriter, r *http.Request, fault any) {
 	if fault == http.ErrAbortHandler || r.Context().Err() != nil {
-		return // the client is gone: huma panics when it cannot write
+		return // the client has disconnected, and huma panics when it cannot write
 	}
 	s.cfg.Logger.Error("api request panicked", "method", r.Method, "path", clip(r.URL.Path),
 		"request_id", requestID(r.Context()), "panic", fault, "stack", string(debug.Stack()))
@@ -147,13 +148,13 @@ func (s *Server) logRequest(r *http.Request, status int, took time.Duration) {
 	s.cfg.Logger.LogAttrs(r.Context(), slog.LevelDebug, "api request", attrs...)
 }
 
-// writeProblem answers with e.
+// writeProblem sends e as the response.
 func writeProblem(w http.ResponseWriter, r *http.Request, e *Error) {
 	complete(e, r)
 	w.Header().Set("Content-Type", e.ContentType(""))
 	w.WriteHeader(e.Status)
 	if err := json.NewEncoder(w).Encode(e); err != nil {
-		return // the client is gone
+		return // the client has disconnected
 	}
 }
 
@@ -164,9 +165,8 @@ func complete(e *Error, r *http.Request) {
 	e.RequestID = requestID(r.Context())
 }
 
-// answerWriter notes the status, and replaces what http.ServeMux answers of its own: plain text for a path or method it
-// does not know, a redirect to a path that it likes better. Such an answer is held back, and finish sends a problem
-// document.
+// answerWriter records the status and suppresses the responses that http.ServeMux generates itself: plain text for an
+// unknown path or method, and redirects to a canonical path. finish sends a problem document instead.
 type answerWriter struct {
 	http.ResponseWriter
 	request *http.Request
@@ -202,7 +202,7 @@ func (w *answerWriter) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController find the connection.
 func (w *answerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// finish sends the problem document in place of an answer that was held back.
+// finish sends a problem document if the response was suppressed.
 func (w *answerWriter) finish() {
 	if !w.held {
 		return

@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(patient{m}) }
 
-// patient gives what the tests have ended a minute to be gone: goleak waits less than half a second.
+// patient waits up to a minute after the tests for goroutines to exit, because goleak waits less than half a second.
 type patient struct{ *testing.M }
 
 func (p patient) Run() int {
@@ -38,26 +38,26 @@ func (p patient) Run() int {
 	return code
 }
 
-// served is a server on a unix socket, its client, and what it serves.
+// served is a server on a Unix socket, with its fake node and a client.
 type served struct {
 	t      *testing.T
 	node   *fakeNode
 	server *Server
 	client *Client
 	socket string
-	stops  chan struct{} // gets one for each call of Config.Stop
+	stops  chan struct{} // signalled on each call of Config.Stop
 	cancel context.CancelFunc
-	done   chan error // what Serve returned
+	done   chan error // receives the result of Serve
 }
 
-// config is a Config that listens on addr, with a token for each scope: "read-secret" and so on.
+// config returns a Config that listens on addr, with one token per scope: "read-secret" and so on.
 func config(t testing.TB, addr string) Config {
 	t.Helper()
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	return Config{Listen: addr, TokenFile: tokenFile(t), Stop: func() {}, Logger: log}
 }
 
-// serve starts a server of n and stops it when the test ends.
+// serve starts a server for n and stops it when the test ends.
 func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
 	t.Helper()
 	s := &served{
@@ -85,14 +85,14 @@ func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
 	return s
 }
 
-// answer is what a raw request got.
+// answer is the response to a raw request.
 type answer struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// problem decodes an answer that is a problem document, and checks what all of them have.
+// problem decodes a problem document, and checks the fields that every such document must have.
 func (a answer) problem(t *testing.T) Error {
 	t.Helper()
 	require.Equal(t, "application/problem+json", a.header.Get("Content-Type"), a.body)
@@ -109,7 +109,7 @@ func (a answer) problem(t *testing.T) Error {
 	return e
 }
 
-// raw sends one request as it stands; header has name, value pairs.
+// raw sends one request without using Client. header holds name-value pairs.
 func (s *served) raw(method, path, body string, header ...string) answer {
 	s.t.Helper()
 	return rawOn(s.t, "unix", s.socket, method, path, body, header...)
@@ -133,7 +133,7 @@ func rawOn(t *testing.T, network, address, method, path, body string, header ...
 		}
 		req.Header.Set(header[i], header[i+1])
 	}
-	resp, err := transport.RoundTrip(req) // no redirects
+	resp, err := transport.RoundTrip(req) // does not follow redirects
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
@@ -141,7 +141,7 @@ func rawOn(t *testing.T, network, address, method, path, body string, header ...
 	return answer{resp.StatusCode, resp.Header, string(text)}
 }
 
-// object decodes a JSON object as it stands, numbers as text.
+// object decodes a JSON object into a map, keeping numbers as json.Number.
 func object(t testing.TB, text string) map[string]any {
 	t.Helper()
 	var m map[string]any
@@ -151,7 +151,7 @@ func object(t testing.TB, text string) map[string]any {
 	return m
 }
 
-// codeOf is the code of an *Error.
+// codeOf returns the code of err, which must be an *Error.
 func codeOf(t *testing.T, err error) string {
 	t.Helper()
 	var e *Error
@@ -159,7 +159,7 @@ func codeOf(t *testing.T, err error) string {
 	return e.Code
 }
 
-// jsonNumber is a number as object decodes it.
+// jsonNumber returns a number in the form that object decodes it to.
 func jsonNumber(text string) json.Number { return json.Number(text) }
 
 // The tests assert these names and limits of the server.

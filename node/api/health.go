@@ -35,7 +35,7 @@ type Measure struct {
 
 // Health is the response of /livez, /readyz and /v1/health.
 type Health struct {
-	Status string  `json:"status" enum:"ok,warn,fail"` // the worst of the checks
+	Status string  `json:"status" enum:"ok,warn,fail"` // the worst status among the checks
 	Checks []Check `json:"checks"`
 }
 
@@ -49,7 +49,7 @@ func Worst(checks []Check) string {
 	return order[worst]
 }
 
-// notReady is nil for a Health without a check that failed.
+// notReady returns an error that lists the failed checks, or nil if there are none.
 func (h *Health) notReady() error {
 	var failed []string
 	for _, c := range h.Checks {
@@ -83,7 +83,7 @@ func (s *Server) livez(context.Context, *struct{}) (*output[Health], error) {
 	return &output[Health]{Health{Status: node.CheckOK, Checks: []Check{process}}}, nil
 }
 
-// healthOutput is a Health with the HTTP status that goes with it.
+// healthOutput is a Health with its HTTP status.
 type healthOutput struct {
 	Status int
 	Body   Health
@@ -97,7 +97,7 @@ func (s *Server) readyz(ctx context.Context, _ *struct{}) (*healthOutput, error)
 	return out, nil
 }
 
-// health answers 200 whatever it found: the answer is there.
+// health responds with 200 even if checks fail, because the request itself has succeeded.
 func (s *Server) health(ctx context.Context, _ *struct{}) (*output[Health], error) {
 	return &output[Health]{healthOf(s.node.Health(ctx))}, nil
 }

@@ -10,7 +10,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestLivezAsksTheProcessAlone(t *testing.T) {
+func TestLivezIgnoresFailedReadinessChecks(t *testing.T) {
 	n := newFakeNode()
 	n.setReadiness(node.Check{Name: "sync", Status: node.CheckFail, Detail: "no sync with a peer yet"})
 	s := serve(t, n)
@@ -45,7 +45,7 @@ func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
 	require.Equal(t, http.StatusOK, s.raw("GET", "/readyz", "").status)
 }
 
-func TestHealthTellsTheWorstAndHints(t *testing.T) {
+func TestHealthReportsWorstStatusAndHints(t *testing.T) {
 	n := newFakeNode()
 	n.health = []node.Check{
 		{Name: "clock", Status: node.CheckWarn, Detail: "+61.0 s", Hint: "turn on NTP"},
@@ -65,7 +65,7 @@ func TestHealthTellsTheWorstAndHints(t *testing.T) {
 	require.Equal(t, "warn", Worst(h.Checks[:2]))
 }
 
-// The checks of a whole node that is the first of its network: alone is well.
+// The first node of a network passes its checks although it has no peers.
 func TestARealFirstNodeIsHealthyAndReadyAlone(t *testing.T) {
 	n, client, _ := realNode(t)
 	h, err := client.Readyz(t.Context())
@@ -87,8 +87,8 @@ func TestARealFirstNodeIsHealthyAndReadyAlone(t *testing.T) {
 	require.False(t, m.Began.IsZero())
 }
 
-// A node that nobody answers lives, but is not ready: it may not have what the network has.
-func TestARealNodeWithoutItsBootstrapPeerLivesAndIsNotReady(t *testing.T) {
+// A node that reaches no peer is live but not ready, because it may lack the network's state.
+func TestRealNodeWithoutItsBootstrapPeerIsLiveButNotReady(t *testing.T) {
 	cfg := node.DefaultConfig(node.ProfileLocal)
 	cfg.DataDir = t.TempDir()
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
@@ -96,7 +96,7 @@ func TestARealNodeWithoutItsBootstrapPeerLivesAndIsNotReady(t *testing.T) {
 	cfg.Work.Enabled = false
 	n, client, start := serveReal(t, cfg)
 
-	_, err := client.Livez(t.Context()) // before it runs
+	_, err := client.Livez(t.Context()) // before the node runs
 	require.NoError(t, err)
 	_, err = client.Readyz(t.Context())
 	require.ErrorContains(t, err, "the node is starting: waiting up to 5s for the first sync; 0 of 1 bootstrap peers connected")

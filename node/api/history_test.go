@@ -12,7 +12,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestWhatStoodUnderAKeyIsListedReadAndBroughtBack(t *testing.T) {
+func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "k", []byte("first"), WriteOptions{ContentType: "text/x-colour"})
 	require.NoError(t, err)
@@ -58,7 +58,7 @@ func TestWhatStoodUnderAKeyIsListedReadAndBroughtBack(t *testing.T) {
 	require.Equal(t, node.CodeNotFound, codeOf(t, err), "another owner's")
 }
 
-func TestHistoryAsItIsOnTheWire(t *testing.T) {
+func TestHistoryResponseFormat(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a/b", "1")
 	a := s.raw("GET", "/v1/state/a/b?history=1", "")
@@ -79,8 +79,8 @@ func TestHistoryAsItIsOnTheWire(t *testing.T) {
 	}
 }
 
-// A condition is met or nothing is written: by PUT and by DELETE, on shared keys and on keys of one's own.
-func TestAConditionThatDoesNotHoldIsAnsweredBy412(t *testing.T) {
+// If a condition fails, nothing is written. This applies to PUT and DELETE, and to shared and owned keys.
+func TestFailedPreconditionReturns412(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for _, key := range []string{"k", "~/k"} {
 		set(t, s.client, key, "1")
@@ -101,7 +101,7 @@ func TestAConditionThatDoesNotHoldIsAnsweredBy412(t *testing.T) {
 	}
 }
 
-func TestALostValueIsToldWithWhatDecided(t *testing.T) {
+func TestLostEventExplainsWhyTheValueLost(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "k", "red")
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))

@@ -63,7 +63,7 @@ var importReportType = reflect.TypeFor[ImportReport]()
 // Complete reports whether every line was imported or already present.
 func (r *ImportReport) Complete() bool { return len(r.Problems) == 0 }
 
-// counter is the field that counts a result.
+// counter returns the field of r that counts the given result.
 func (r *ImportReport) counter(result string) *int {
 	switch replica.ImportResult(result) {
 	case replica.ImportApplied:
@@ -86,7 +86,7 @@ func (r *ImportReport) counter(result string) *int {
 	panic(fmt.Sprintf("api: no such result of an import: %q", result))
 }
 
-// takeAll hands every line to the importer, as far as the export goes.
+// takeAll passes every line of the export to the importer.
 func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer Importer) error {
 	err := r.eachLine(in, func(snapshot *replica.Snapshot) error {
 		result, err := importer.Add(ctx, snapshot)
@@ -125,7 +125,7 @@ func (r *ImportReport) eachLine(in *ExportReader, take func(*replica.Snapshot) e
 	}
 }
 
-// take counts what became of a snapshot; err comes back when the import can't go on.
+// take records the result of importing one snapshot. It returns an error only if the import cannot continue.
 func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.ImportResult, err error) error {
 	p := ImportProblem{Line: line, Result: string(result), Topic: s.Topic(), Owner: text(s.Owner())}
 	var topic *replica.UnknownTopicError
@@ -147,7 +147,7 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	return nil
 }
 
-// add counts a line and, when it has a detail, tells it.
+// add counts a line, and lists it as a problem if it has a detail.
 func (r *ImportReport) add(p ImportProblem) {
 	*r.counter(p.Result)++
 	switch {

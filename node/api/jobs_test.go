@@ -65,7 +65,7 @@ func TestJobFromSubmissionToItsResult(t *testing.T) {
 	require.Empty(t, st.Work)
 }
 
-func TestSubmitAnswersWithWhereTheJobIs(t *testing.T) {
+func TestSubmitRespondsWithJobLocation(t *testing.T) {
 	s := serve(t, newFakeNode())
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestSubmitAnswersWithWhereTheJobIs(t *testing.T) {
 	require.Equal(t, http.StatusOK, s.raw("GET", a.header.Get("Location"), "").status)
 }
 
-func TestIdempotencyKeyMakesOneJobOfManyRequests(t *testing.T) {
+func TestRequestsWithOneIdempotencyKeyCreateOneJob(t *testing.T) {
 	s := serve(t, newFakeNode())
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
@@ -181,7 +181,7 @@ func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, e.Status)
 }
 
-func TestWhatIsWrongWithAJobIsNamed(t *testing.T) {
+func TestInvalidJobErrorNamesTheFault(t *testing.T) {
 	s := serve(t, newFakeNode())
 	with := func(change func(*JobSpec)) JobSpec {
 		spec := genesisJob()
@@ -226,7 +226,7 @@ func TestWhatIsWrongWithAJobIsNamed(t *testing.T) {
 		s.raw("POST", "/v1/jobs", "<job/>", "Content-Type", "application/xml").problem(t).Status)
 }
 
-func TestLargestRangeIsExact(t *testing.T) {
+func TestLargestRangeKeepsFullPrecision(t *testing.T) {
 	s := serve(t, newFakeNode())
 	spec := genesisJob()
 	spec.Range = Range{1<<53 + 1, 1<<64 - 1}

@@ -8,8 +8,8 @@ import (
 
 // ListenError reports that an address is invalid or that the API cannot listen on it.
 type ListenError struct {
-	Of     string // the setting that holds the address; "": the API address
-	Addr   string // as it was given
+	Of     string // the setting that holds the address; empty for the API address
+	Addr   string // the address as it was given
 	Detail string
 	Hint   string
 	InUse  bool  // another process is listening on the address

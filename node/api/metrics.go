@@ -15,8 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// metrics is what /metrics shows: the node's own numbers, those of this API, and the process-wide ones that libp2p
-// and the Go runtime register.
+// metrics holds what /metrics serves: the node's metrics, the API's, and the process-wide ones that libp2p and the Go
+// runtime register.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
@@ -33,7 +33,7 @@ func newMetrics(n Node) *metrics {
 		}, []string{"route", "method", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "p2pnode_api_request_duration_seconds", Help: "Time from the start of an API request to the end of its response.",
-			Buckets: []float64{.001, .005, .02, .1, .5, 2, 10}, // a local request takes under 1 ms, a wait seconds
+			Buckets: []float64{.001, .005, .02, .1, .5, 2, 10}, // a local request takes under 1 ms; one that waits takes seconds
 		}, []string{"route", "method"}),
 		streams: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "p2pnode_api_streams", Help: "Open API event streams.",
@@ -46,8 +46,8 @@ func newMetrics(n Node) *metrics {
 	return m
 }
 
-// observe counts one request. The route is the pattern that matched, so that labels stay few; the method is that of
-// the pattern, since a client may invent methods.
+// observe records one request. The route and method labels come from the matched pattern, not from the request, so that
+// clients cannot create new label values.
 func (m *metrics) observe(r *http.Request, status int, took time.Duration) {
 	route, method := "none", "other"
 	if r.Pattern != "" {
@@ -60,11 +60,11 @@ func (m *metrics) observe(r *http.Request, status int, took time.Duration) {
 	m.duration.WithLabelValues(route, method).Observe(took.Seconds())
 }
 
-// maxScrapes is how many requests for /metrics are answered at a time at Config.Probes, each from a copy of all numbers; others get a
-// 503. A guess: two scrapers that ask at the same moment, and somebody who looks.
+// maxScrapes is the maximum number of concurrent /metrics requests at Config.Probes, each of which copies all metrics.
+// Further requests get a 503. A guess: enough for two scrapers and a person.
 const maxScrapes = 4
 
-// handler answers GET /metrics, most requests at a time; 0 is no bound.
+// handler serves GET /metrics. most limits the number of concurrent requests; 0 means no limit.
 func (m *metrics) handler(log *slog.Logger, most int) http.Handler {
 	all := prometheus.Gatherers{m.registry, prometheus.DefaultGatherer}
 	return promhttp.HandlerFor(all, promhttp.HandlerOpts{
@@ -74,14 +74,14 @@ func (m *metrics) handler(log *slog.Logger, most int) http.Handler {
 	})
 }
 
-// promLogger gives promhttp's complaints to a slog.Logger.
+// promLogger passes promhttp's errors to a slog.Logger.
 type promLogger struct{ log *slog.Logger }
 
 // Println implements promhttp.Logger.
 func (l promLogger) Println(v ...any) { l.log.Warn("metrics: " + fmt.Sprint(v...)) }
 
-// nodeCollector makes Prometheus metrics of node.Metrics at each scrape. It describes nothing beforehand, since the
-// node decides what it counts.
+// nodeCollector converts node.Metrics to Prometheus metrics on each scrape. It is an unchecked collector, because the
+// node decides which metrics exist.
 type nodeCollector struct{ node Node }
 
 // Describe implements prometheus.Collector.

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Netcheck finds the way to each peer relayed.
+// Netcheck reports the path to any peer as relayed.
 func (f *fakeLinks) Netcheck(_ context.Context, about peer.ID) (node.Netcheck, error) {
 	c := node.Netcheck{Schema: "p2pnode.netcheck/v1", Status: node.CheckOK}
 	if about != "" {
@@ -19,7 +19,7 @@ func (f *fakeLinks) Netcheck(_ context.Context, about peer.ID) (node.Netcheck, e
 	return c, nil
 }
 
-func TestNetcheckIsRememberedUntilTheNext(t *testing.T) {
+func TestLastNetcheckReturnsTheMostRecentResult(t *testing.T) {
 	s := serve(t, newFakeNode())
 	_, err := s.client.LastNetcheck(t.Context())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))

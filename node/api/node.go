@@ -133,7 +133,7 @@ func (n ofNode) Import(dryRun bool) Importer { return n.Replica().Import(dryRun)
 func (n ofNode) Topic(name string) (Topic, error) {
 	t, err := n.Node.Topic(name)
 	if err != nil {
-		return nil, err // not a Topic that holds nil
+		return nil, err // return a nil interface, not one that holds a nil pointer
 	}
 	return t, nil
 }

@@ -25,7 +25,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// inProcess gives the answer of handler without a connection.
+// inProcess calls handler directly and returns its response.
 func inProcess(t *testing.T, handler http.Handler, method, path string) answer {
 	t.Helper()
 	rec := httptest.NewRecorder()
@@ -33,7 +33,7 @@ func inProcess(t *testing.T, handler http.Handler, method, path string) answer {
 	return answer{rec.Code, rec.Header(), rec.Body.String()}
 }
 
-func TestStatusHasItsPromisedShape(t *testing.T) {
+func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 	n := newFakeNode()
 	n.setStatus(node.Status{
 		Info: n.info, Uptime: 3*time.Hour + 12*time.Minute, Joined: true, Peers: 7,
@@ -81,7 +81,7 @@ func TestStatusHasItsPromisedShape(t *testing.T) {
 	require.Equal(t, node.CodeStopped, codeOf(t, err))
 }
 
-func TestEmptyListsAreListsInJSON(t *testing.T) {
+func TestEmptyListsAreNotEncodedAsNull(t *testing.T) {
 	s := serve(t, newFakeNode())
 	status := s.raw("GET", "/v1/status", "").body
 	require.NotContains(t, strings.Replace(status, `"clock_offset_seconds":null`, "", 1), "null", "a clock that is not known is no list")
@@ -91,7 +91,7 @@ func TestEmptyListsAreListsInJSON(t *testing.T) {
 	require.Contains(t, s.raw("GET", "/v1/digest?all=1", "").body, `"members":[]`)
 }
 
-func TestNodeAndVersion(t *testing.T) {
+func TestNodeAndVersionRoutesDescribeTheNode(t *testing.T) {
 	s := serve(t, newFakeNode())
 	info, err := s.client.Node(t.Context())
 	require.NoError(t, err)
@@ -133,7 +133,7 @@ func TestPeersAreListedByID(t *testing.T) {
 	}
 }
 
-func TestMembersByStatusAndTag(t *testing.T) {
+func TestMembersAreFilteredByStatusAndTag(t *testing.T) {
 	n := newFakeNode()
 	n.members[2].Phi = math.Inf(1)
 	n.members[1].Neighbour, n.members[1].ClockKnown, n.members[1].Clock = true, true, -2*time.Minute
@@ -204,7 +204,7 @@ func TestMembersByStatusAndTag(t *testing.T) {
 	require.Contains(t, s.raw("GET", "/v1/members/n2", "").body, `"addrs":[]`)
 }
 
-func TestMemberIsFoundByWhatPeopleWrite(t *testing.T) {
+func TestMemberIsFoundByIDNameOrSuffix(t *testing.T) {
 	n := newFakeNode()
 	for i, m := range []replica.Member{
 		{Name: "pod", Status: "left"}, {Name: "pod", Status: "alive"}, {Name: "pod", Status: "dead"},
@@ -226,11 +226,11 @@ func TestMemberIsFoundByWhatPeopleWrite(t *testing.T) {
 	for who, code := range map[string]string{
 		"nobody":             node.CodeUnknownMember,
 		id[len(id)-3:]:       node.CodeUnknownMember, // shorter than 4
-		testPeer(9).String(): node.CodeUnknownMember, // an id, but no member's
-		"twin":               node.CodeAmbiguousPeer, // a suspect may be alive
+		testPeer(9).String(): node.CodeUnknownMember, // a valid ID of a non-member
+		"twin":               node.CodeAmbiguousPeer, // a suspect member may still be alive
 		"gone":               node.CodeAmbiguousPeer,
 		"a/b c":              node.CodeUnknownMember,
-		"QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N": node.CodeBadPeerID, // no Ed25519 key
+		"QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N": node.CodeBadPeerID, // not an Ed25519 key
 	} {
 		_, err := s.client.Member(t.Context(), who)
 		require.Equal(t, code, codeOf(t, err), who)
@@ -276,7 +276,7 @@ func TestEveryErrorOfTheNodeHasItsCode(t *testing.T) {
 	require.Equal(t, node.CodeReservedKey, codeOf(t, err))
 }
 
-func TestMetricsOfNodeAndAPI(t *testing.T) {
+func TestMetricsIncludeNodeAndAPI(t *testing.T) {
 	n := newFakeNode()
 	n.metrics = []node.Metric{
 		{Name: "p2pnode_members", Help: "Members.", Kind: node.Gauge, Labels: map[string]string{"status": "alive"}, Value: 12},
@@ -367,7 +367,7 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 	require.NotContains(t, a.body, "unpkg")
 }
 
-func TestUint64IsDecimalAndNothingElse(t *testing.T) {
+func TestUint64AcceptsOnlyDecimalStrings(t *testing.T) {
 	text, err := json.Marshal(struct{ N Uint64 }{math.MaxUint64})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"N":"18446744073709551615"}`, string(text))

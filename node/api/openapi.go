@@ -23,7 +23,7 @@ func (Time) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "date-time", Nullable: true}
 }
 
-// operation is what every operation of the API has in common.
+// operation returns a huma.Operation with the settings that all operations of the API share.
 func operation(api huma.API, method, path, id, summary string) huma.Operation {
 	errors := api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Error](), true, "Error")
 	return huma.Operation{
@@ -34,18 +34,19 @@ func operation(api huma.API, method, path, id, summary string) huma.Operation {
 				Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: errors}},
 			},
 		},
-		// No deadline on the body: it would stay on the connection and cut requests that wait.
+		// Set no read deadline for the body: it would stay on the connection and abort requests that wait.
 		BodyReadTimeout: -1,
 	}
 }
 
-// serveOpenAPI serves the description of what is registered. It is made once, when somebody asks for it: few do, and it takes 15 ms
-// of a core. huma would make it unguarded.
+// serveOpenAPI serves the OpenAPI description of the registered operations. It encodes the document once, on the first
+// request, because that takes 15 ms of CPU time and is rarely needed. huma's own handler would do so without
+// synchronization.
 func serveOpenAPI(mux *http.ServeMux, api huma.API) {
 	describeServer(api)
 	doc := api.OpenAPI()
 	for path, item := range doc.Paths {
-		if plain := strings.ReplaceAll(path, "...}", "}"); plain != path { // net/http's way to say: the rest
+		if plain := strings.ReplaceAll(path, "...}", "}"); plain != path { // {name...} is net/http's wildcard for the rest of the path
 			delete(doc.Paths, path)
 			doc.Paths[plain] = item
 		}
@@ -58,11 +59,11 @@ func serveOpenAPI(mux *http.ServeMux, api huma.API) {
 			return
 		}
 		w.Header().Set("Content-Type", "application/openapi+json")
-		_, _ = w.Write(text) // an error is the client's leaving
+		_, _ = w.Write(text) // an error only means that the client has disconnected
 	})
 }
 
-// oneOf describes an answer that is one of several types.
+// oneOf returns the schema of a response that has one of several types.
 func oneOf(api huma.API, types ...any) *huma.Schema {
 	all := &huma.Schema{}
 	for _, v := range types {

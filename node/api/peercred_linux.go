@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// peerUID is the user at the other end of a unix socket.
+// peerUID returns the user ID of the process at the other end of a Unix socket.
 func peerUID(conn net.Conn) (uid uint32, ok bool) {
 	unix, isUnix := conn.(*net.UnixConn)
 	if !isUnix {

@@ -4,5 +4,5 @@ package api
 
 import "net"
 
-// peerUID is not known on this system.
+// peerUID always reports false, because peer credentials are only read on Linux.
 func peerUID(net.Conn) (uid uint32, ok bool) { return 0, false }

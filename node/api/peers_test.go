@@ -15,11 +15,11 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// fakeLinks are the connections that a fakeNode is asked to make and end.
+// fakeLinks fakes the connect, disconnect and ping operations of a fakeNode.
 type fakeLinks struct {
 	dialled  []peer.AddrInfo
-	refuses  error       // of every Connect
-	pongs    []node.Pong // what comes, one after the other; without any more there is no answer
+	refuses  error       // returned by every Connect
+	pongs    []node.Pong // replies to successive pings; further pings get none
 	connects func(id peer.ID)
 }
 
@@ -42,7 +42,7 @@ func (f *fakeLinks) Ping(context.Context, peer.ID) (node.Pong, error) {
 	return p, nil
 }
 
-// linked is a fakeNode on which whom it connects to is connected.
+// linked returns a fakeNode whose Connect adds the peer to its list of connected peers.
 func linked() *fakeNode {
 	n := newFakeNode()
 	n.connects = func(id peer.ID) {
@@ -67,7 +67,7 @@ func TestConnectTakesAnAddressOrAMember(t *testing.T) {
 		"/ip4/203.0.113.7/tcp/4747": node.CodeMissingPeerID,
 		"/ip4/203.0.113.7":          node.CodeUnusableMultiaddr,
 		"nobody":                    node.CodeUnknownMember,
-		"n1":                        node.CodeBadPeerID, // itself
+		"n1":                        node.CodeBadPeerID, // the node itself
 	} {
 		_, err := s.client.Connect(t.Context(), addr)
 		require.Equal(t, code, codeOf(t, err), addr)
@@ -75,7 +75,7 @@ func TestConnectTakesAnAddressOrAMember(t *testing.T) {
 	}
 }
 
-func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
+func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
 	n := linked()
 	refused := node.NewError(node.CodePeerUnreachable, nil, "X can't be reached", "")
 	refused.Lines = []string{"/ip4/203.0.113.7/tcp/4747: connection refused", "/ip4/203.0.113.7/udp/4747/quic-v1: no answer in 5 s"}
@@ -92,9 +92,9 @@ func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
 	}
 }
 
-func TestDisconnectNamesThePeer(t *testing.T) {
+func TestDisconnectReturnsThePeerID(t *testing.T) {
 	n := newFakeNode()
-	n.peers = []node.Peer{{ID: testPeer(9)}} // connected, but no member
+	n.peers = []node.Peer{{ID: testPeer(9)}} // connected, but not a member
 	s := serve(t, n)
 	id, err := s.client.Disconnect(t.Context(), "n2")
 	require.NoError(t, err)
@@ -105,7 +105,7 @@ func TestDisconnectNamesThePeer(t *testing.T) {
 	require.ErrorContains(t, err, stranger)
 }
 
-func TestPingTellsTheWayOfEachPong(t *testing.T) {
+func TestPingReportsThePathOfEachReply(t *testing.T) {
 	n := linked()
 	relay := multiaddr.StringCast("/ip4/198.51.100.1/tcp/4747/p2p/" + testPeer(8).String() + "/p2p-circuit")
 	direct := multiaddr.StringCast("/ip4/203.0.113.7/udp/4747/quic-v1")

@@ -152,7 +152,7 @@ func TestRevokingATokenEndsItsStreams(t *testing.T) {
 	require.Equal(t, "k", other.one().Value.Key, "a stream with another token continues")
 }
 
-func TestTokenFileIsFollowed(t *testing.T) {
+func TestTokenFileChangesTakeEffect(t *testing.T) {
 	cfg := tokenConfig(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, _, _ := runInMemory(t, cfg)

@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
-// pipes is a listener in memory: to connect is to send it one end of a net.Pipe.
+// pipes is an in-memory listener. A client connects by sending it one end of a net.Pipe.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) {
@@ -39,14 +39,14 @@ func (p pipes) connect() net.Conn {
 	return client
 }
 
-// askOn asks for path on conn, and reads no answer. head is lines of the request's head.
+// askOn sends a GET request for path on conn, without reading the response. head holds extra header lines.
 func askOn(t *testing.T, conn net.Conn, path, head string) {
 	t.Helper()
 	_, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n"+head+"\r\n")
 	require.NoError(t, err)
 }
 
-// closed says whether the server has closed conn.
+// closed reports whether the server has closed conn.
 func closed(conn net.Conn) bool {
 	return errors.Is(conn.SetWriteDeadline(time.Time{}), io.ErrClosedPipe)
 }
@@ -69,15 +69,15 @@ func runInMemory(t *testing.T, cfg Config) (s *Server, api, probes pipes) {
 	return s, api, probes
 }
 
-func TestStrangersHoldFewConnectionsAndKeepNobodyOut(t *testing.T) {
+func TestIdleProbeConnectionsAreBoundedAndBlockNoNewClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, open := runInMemory(t, config(t, "unix:none"))
 		began := time.Now()
 		var strangers []net.Conn
 		for i := range maxProbes {
 			strangers = append(strangers, open.connect())
-			if i%2 == 1 { // the others say nothing
-				askOn(t, strangers[i], "/metrics", "") // and read no answer
+			if i%2 == 1 { // the other half sends nothing
+				askOn(t, strangers[i], "/metrics", "") // the response is never read
 			}
 		}
 		require.False(t, closed(strangers[0]))
@@ -98,7 +98,7 @@ func TestStrangersHoldFewConnectionsAndKeepNobodyOut(t *testing.T) {
 	})
 }
 
-func TestWhoBringsNoTokenHoldsFewConnections(t *testing.T) {
+func TestUnauthenticatedConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, api, _ := runInMemory(t, config(t, "tcp://127.0.0.1:0"))
 		known := api.connect()
@@ -117,7 +117,7 @@ func TestWhoBringsNoTokenHoldsFewConnections(t *testing.T) {
 	})
 }
 
-// slowNode is a node whose metrics take until counted is closed.
+// slowNode is a node whose Metrics method blocks until counted is closed.
 type slowNode struct {
 	*fakeNode
 	counted chan struct{}
@@ -125,7 +125,7 @@ type slowNode struct {
 
 func (n slowNode) Metrics() []node.Metric { <-n.counted; return nil }
 
-func TestFewStrangersAreToldTheMetricsAtATime(t *testing.T) {
+func TestConcurrentUnauthenticatedScrapesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := slowNode{newFakeNode(), make(chan struct{})}
 		server, err := New(n, config(t, "unix:none"))

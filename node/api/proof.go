@@ -19,7 +19,7 @@ const ProofSchema = "p2pnode.proof/v1"
 // both as base64 and as text (up to two bytes per byte), and a path of 256 steps.
 const MaxProof = 256 << 10
 
-// maxProofSteps is the height of the highest tree: one step for each bit of a key's hash.
+// maxProofSteps is the maximum height of a Merkle tree: one step for each bit of a key's hash.
 const maxProofSteps = 256
 
 // Proof is a Merkle proof, verifiable offline, that an owner signed one entry of one topic. It holds the entry, the digest that
@@ -41,7 +41,7 @@ type Proof struct {
 	Deleted     bool        `json:"deleted"`
 	ContentType string      `json:"content_type"`
 	Written     Uint64      `json:"written"`   // Unix ms, according to the owner
-	Expires     Uint64      `json:"expires"`   // unix ms; 0: never
+	Expires     Uint64      `json:"expires"`   // Unix ms; 0: never
 	Ext         []byte      `json:"ext"`       // base64; fields added by later protocol versions
 	Digest      []byte      `json:"digest"`    // base64; the signed bytes, a Digest of the protocol
 	Signature   []byte      `json:"signature"` // base64; 64 bytes
@@ -56,7 +56,7 @@ type ProofStep struct {
 	Sibling string `json:"sibling"` // hash of the child that does not contain the entry, 64 hex digits
 }
 
-// proofOf writes down what a replica of network proved.
+// proofOf converts a replica's proof to its API form.
 func proofOf(network, topic string, p gossipstate.Proof) (Proof, error) {
 	digest, err := wire.UnmarshalDigest(p.Signed.Digest)
 	if err != nil {
@@ -73,7 +73,7 @@ func proofOf(network, topic string, p gossipstate.Proof) (Proof, error) {
 		}),
 	}
 	if !e.Tombstone {
-		out.Value = append([]byte{}, e.Value...) // an empty value is "", null is none
+		out.Value = append([]byte{}, e.Value...) // encode an empty value as "", because null means no value
 		out.Text = printed(e.Value)
 	}
 	return out, nil
@@ -173,7 +173,7 @@ func (p *Proof) Verify() (Verified, error) {
 	}, nil
 }
 
-// unixMilli is the time of an entry, the zero time when it has none.
+// unixMilli converts an entry's timestamp to a time. 0 becomes the zero time.
 func unixMilli(ms Uint64) time.Time {
 	if ms == 0 {
 		return time.Time{}
@@ -181,7 +181,7 @@ func unixMilli(ms Uint64) time.Time {
 	return time.UnixMilli(int64(ms)).UTC()
 }
 
-// blame finds the part of p for which it was refused with err.
+// blame finds the part of p that caused the verification error err.
 func blame(p *gossipstate.Proof, domain wire.Domain, err error) *ProofError {
 	digest, digestErr := wire.UnmarshalDigest(p.Signed.Digest)
 	if digestErr != nil {

@@ -42,10 +42,10 @@ func ParseProof(document []byte) (Proof, error) {
 	return p, nil
 }
 
-// nullBytes are bytes that may be null.
+// nullBytes is a byte field whose JSON value may be null.
 type nullBytes []byte
 
-// readObject reads a JSON object into fields, pointers by name.
+// readObject decodes a JSON object. fields maps each field name to a pointer that receives its value.
 func readObject(text []byte, fields map[string]any) error {
 	in := json.NewDecoder(bytes.NewReader(text))
 	if begin, err := in.Token(); err != nil || begin != json.Delim('{') {
@@ -93,10 +93,10 @@ func readMember(in *json.Decoder) (name string, raw json.RawMessage, err error) 
 	if err := in.Decode(&raw); err != nil {
 		return "", nil, broken(err)
 	}
-	return token.(string), raw, nil // a decoder takes only strings as names
+	return token.(string), raw, nil // json.Decoder accepts only strings as names
 }
 
-// broken says that the text is no JSON.
+// broken returns the error for text that is truncated or is not JSON.
 func broken(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("ends too early")
@@ -104,7 +104,7 @@ func broken(err error) error {
 	return fmt.Errorf("is not JSON: %w", err)
 }
 
-// readField reads one value into a pointer, in the one spelling that the API uses for its type.
+// readField decodes one value into the pointer field. It accepts only the canonical encoding of the field's type.
 func readField(raw json.RawMessage, field any) error {
 	switch field := field.(type) {
 	case *bool:
@@ -135,7 +135,7 @@ func readField(raw json.RawMessage, field any) error {
 	return readString(raw, field)
 }
 
-// readString reads a value that JSON has as a string.
+// readString decodes a value that is encoded as a JSON string.
 func readString(raw json.RawMessage, field any) error {
 	var s string
 	if err := json.Unmarshal(raw, &s); err != nil || raw[0] != '"' {
@@ -153,7 +153,7 @@ func readString(raw json.RawMessage, field any) error {
 		}
 	case *[]byte:
 		b, err := base64.StdEncoding.DecodeString(s)
-		if err != nil || base64.StdEncoding.EncodeToString(b) != s { // the decoder skips line ends and stray bits
+		if err != nil || base64.StdEncoding.EncodeToString(b) != s { // the decoder ignores line breaks and non-zero padding bits
 			return errors.New("must be base64")
 		}
 		*field = b
@@ -163,7 +163,7 @@ func readString(raw json.RawMessage, field any) error {
 	return nil
 }
 
-// readSteps reads a list of objects, no more than a path may have.
+// readSteps decodes a Merkle path of at most maxProofSteps steps.
 func readSteps(raw json.RawMessage, steps *[]ProofStep) error {
 	in := json.NewDecoder(bytes.NewReader(raw))
 	if begin, err := in.Token(); err != nil || begin != json.Delim('[') {
@@ -187,7 +187,7 @@ func readSteps(raw json.RawMessage, steps *[]ProofStep) error {
 	return nil
 }
 
-// readParts reads a list of bytes, no more than a snapshot may have.
+// readParts decodes a list of byte strings, up to the maximum number of parts in a snapshot.
 func readParts(raw json.RawMessage, all *parts) error {
 	in := json.NewDecoder(bytes.NewReader(raw))
 	if begin, err := in.Token(); err != nil || begin != json.Delim('[') {

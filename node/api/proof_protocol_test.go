@@ -12,8 +12,8 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// The proof that PROTOCOL.md shows is one that holds, of the fields that it names, and is what a node would write.
-func TestTheProofOfTheProtocolHolds(t *testing.T) {
+// The example proof in PROTOCOL.md must verify, have the documented fields, and match what a node would write.
+func TestExampleProofInProtocolVerifies(t *testing.T) {
 	page, err := os.ReadFile("../../gossipstate/PROTOCOL.md")
 	require.NoError(t, err)
 	shown := regexp.MustCompile("(?s)```json\n(\\{\n  \"schema\": \"p2pnode.proof/v1\".*?)```").FindSubmatch(page)

@@ -22,8 +22,8 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// signedBy is the state of the topic main of the network lab after an owner, whose key comes from seed, signed one change
-// with all mutations.
+// signedBy returns the state of topic main in network lab after one owner, whose key is derived from seed, has signed
+// all mutations as one change.
 func signedBy(t testing.TB, seed byte, mutations ...gossipstate.Mutation) (*gossipstate.State, gossipstate.ID) {
 	t.Helper()
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
@@ -36,7 +36,7 @@ func signedBy(t testing.TB, seed byte, mutations ...gossipstate.Mutation) (*goss
 	return state, self.ID
 }
 
-// someKeys are mutations enough for a path of several steps.
+// someKeys returns enough mutations to give a Merkle path of several steps.
 func someKeys() []gossipstate.Mutation {
 	m := []gossipstate.Mutation{
 		{Key: "app/color", Value: []byte("teal"), ContentType: "text/plain", Expires: 1_795_003_600_123},
@@ -50,7 +50,7 @@ func someKeys() []gossipstate.Mutation {
 	return append(m, gossipstate.Mutation{Key: "gone", Delete: true})
 }
 
-// proving is a server whose topic main holds someKeys of an owner that is called author.
+// proving starts a server whose topic main holds someKeys, signed by an owner named author.
 func proving(t *testing.T) *served {
 	n := newFakeNode()
 	state, owner := signedBy(t, 7, someKeys()...)
@@ -66,7 +66,7 @@ func golden(t testing.TB) []byte {
 	return text
 }
 
-func TestProofIsWrittenAsTheGoldenFileHasIt(t *testing.T) {
+func TestProofMatchesGoldenFile(t *testing.T) {
 	s := proving(t)
 	a := s.raw("GET", "/v1/proof/app/color", "")
 	require.Equal(t, http.StatusOK, a.status, a.body)
@@ -89,7 +89,7 @@ func TestProofIsWrittenAsTheGoldenFileHasIt(t *testing.T) {
 	}, v)
 }
 
-func TestEveryEntryIsProved(t *testing.T) {
+func TestBinaryEmptyAndDeletedEntriesCanBeProved(t *testing.T) {
 	s := proving(t)
 	for key, check := range map[string]func(Verified){
 		"bytes": func(v Verified) { require.Equal(t, []byte{0xff, 0}, v.Value.Value); require.Nil(t, v.Text) },
@@ -113,7 +113,7 @@ func TestEveryEntryIsProved(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotThereIsNotProved(t *testing.T) {
+func TestProofOfMissingKeyIsNotFound(t *testing.T) {
 	s := proving(t)
 	_, err := s.client.Prove(t.Context(), "none", "")
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
@@ -131,7 +131,7 @@ func TestWhatIsNotThereIsNotProved(t *testing.T) {
 	require.Equal(t, node.CodeStopped, s.raw("GET", "/v1/proof/app/color", "").problem(t).Code)
 }
 
-func TestEveryKeyCanBeProved(t *testing.T) {
+func TestKeysWithSpecialCharactersCanBeProved(t *testing.T) {
 	n := newFakeNode()
 	s := serve(t, n)
 	for _, key := range []string{"a//b", "/a", "a/", ".", "../x", "a/./b", "a b", "a?b=c#d", "a%2Fb", "ключ", "a+b&c", "\x00\x01"} {
@@ -144,7 +144,7 @@ func TestEveryKeyCanBeProved(t *testing.T) {
 	}
 }
 
-// document is p as JSON.
+// document encodes p as JSON.
 func document(t testing.TB, p Proof) []byte {
 	t.Helper()
 	var text bytes.Buffer
@@ -211,7 +211,7 @@ func TestChangedProofDoesNotVerify(t *testing.T) {
 	}
 }
 
-func TestNullIsTheValueOfDeletedKeysAlone(t *testing.T) {
+func TestProofValueIsNullOnlyForDeletedKeys(t *testing.T) {
 	s := proving(t)
 	for key, value := range map[string][]byte{"empty": nil, "gone": {}} {
 		p, err := s.client.Prove(t.Context(), key, "")
@@ -222,7 +222,7 @@ func TestNullIsTheValueOfDeletedKeysAlone(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoProofIsRefused(t *testing.T) {
+func TestMalformedProofIsRejected(t *testing.T) {
 	text := strings.TrimSpace(string(golden(t)))
 	for name, c := range map[string]struct{ old, new, want string }{
 		"nothing":               {text, "", "is not a JSON object"},
@@ -289,11 +289,11 @@ func TestWhatIsNoProofIsRefused(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestProofMayBeLaidOutOtherwise(t *testing.T) {
+func TestReformattedProofIsAccepted(t *testing.T) {
 	var fields map[string]any
 	require.NoError(t, json.Unmarshal(golden(t), &fields))
 	delete(fields, "text")
-	text, err := json.MarshalIndent(fields, "", "\t") // by name, on many lines
+	text, err := json.MarshalIndent(fields, "", "\t") // sorts the fields and indents them
 	require.NoError(t, err)
 	p, err := ParseProof(text)
 	require.NoError(t, err)
@@ -321,7 +321,7 @@ func TestLargestProofIsWithinTheLimit(t *testing.T) {
 	require.Equal(t, p, parsed)
 }
 
-// FuzzParseProof replaces a part of a good document: so its inputs stay short, and near to what is accepted.
+// FuzzParseProof replaces part of a valid proof, which keeps its inputs short and close to valid.
 func FuzzParseProof(f *testing.F) {
 	good := golden(f)
 	want, err := ParseProof(good)
@@ -349,9 +349,9 @@ func FuzzParseProof(f *testing.F) {
 		}
 		require.Len(t, p.Path, len(want.Path))
 		for i := range p.Path {
-			p.Path[i].Bit = want.Path[i].Bit // of it only the side is signed
+			p.Path[i].Bit = want.Path[i].Bit // only the side that Bit selects is covered by the signature
 		}
-		p.Text = want.Text // may be left out
+		p.Text = want.Text // the field is optional
 		require.Equal(t, want, p, "nothing else is signed here")
 	})
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
-// realNode is a whole node, the first of its network, and a client of its API. Both end with the test.
+// realNode starts a real node as the first of its network, and returns it with an API client. Both stop when the test
+// ends.
 func realNode(t *testing.T) (*node.Node, *Client, node.Config) {
 	t.Helper()
 	cfg := node.DefaultConfig(node.ProfileLocal)
@@ -27,7 +28,8 @@ func realNode(t *testing.T) (*node.Node, *Client, node.Config) {
 	return n, client, cfg
 }
 
-// serveReal gives a whole node whose API answers, and a client of it. start has the node run: call it once. All ends with the test.
+// serveReal serves the API of a real node that is not running yet, and returns a client. Call start once to run the
+// node. Everything stops when the test ends.
 func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, start func()) {
 	t.Helper()
 	socket := "unix:" + filepath.Join(sockettest.Dir(t), "api.sock")
@@ -51,8 +53,8 @@ func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, sta
 	return n, client, func() { go func() { ran <- n.Run(ctx) }() }
 }
 
-// TestRealNode drives a whole node, the first of its network, through its API.
-func TestRealNode(t *testing.T) {
+// The node is the first of its network.
+func TestRealNodeWorksThroughItsAPI(t *testing.T) {
 	n, client, cfg := realNode(t)
 	ask, done := context.WithTimeout(t.Context(), time.Minute)
 	defer done()

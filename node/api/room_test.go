@@ -15,7 +15,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestAWriteThatAFullMemberRefusesNamesIt(t *testing.T) {
+func TestWriteReportsTheFullMemberThatRejectsIt(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	topics := []string{"t0", "t1", "t2", "t3", "t4"}
@@ -49,7 +49,7 @@ func TestAWriteThatAFullMemberRefusesNamesIt(t *testing.T) {
 	require.ErrorContains(t, err, "refused because state.max_memory is full at small")
 }
 
-func TestFinishedJobsGiveWayToValues(t *testing.T) {
+func TestFinishedJobsAreRemovedToFreeQuotaForValues(t *testing.T) {
 	n, client, _ := realNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -289,7 +289,7 @@ func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) 
 	return id, err
 }
 
-// failAccess makes an answer of why the list was not changed.
+// failAccess converts the error of a failed change of the access list to an API error.
 func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	var unkept *replica.CannotKeepError
 	switch {
@@ -328,7 +328,7 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	return s.fail(err, "")
 }
 
-// notAllowed says who alone may write a key.
+// notAllowed returns the API error for a forbidden write. It names the peers that may write the key.
 func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 	if e.ReadOnly {
 		return problem(node.CodeNotAllowed, e.Error(), "") // explainReadOnly adds the hint

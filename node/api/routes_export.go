@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// maxImportProblems is how many lines an ImportReport tells of; the others are in its counts. A guess: more than anybody
-	// reads.
+	// maxImportProblems is the maximum number of problems that an ImportReport lists. Further ones are only counted. A
+	// guess: more than a person would read.
 	maxImportProblems = 100
-	// maxUnread is how much of a refused body is read for nothing, so that its sender hears why. A node at its limit exports
-	// some 350 MiB a topic.
+	// maxUnread is how many bytes of a rejected body are read and discarded, so that the client receives the error. A
+	// node at its limit exports about 350 MiB per topic.
 	maxUnread = 1 << 30
 )
 
@@ -63,7 +63,7 @@ func (s *Server) export(ctx context.Context, in *exportInput) (*huma.StreamRespo
 	}}, nil
 }
 
-// writeExport answers with an export. After an error the last line is missing.
+// writeExport sends an export as the response. After an error the end line is missing.
 func (s *Server) writeExport(hc huma.Context, o replica.ExportOptions) error {
 	ctx, cancel := context.WithCancel(hc.Context())
 	defer cancel()
@@ -92,7 +92,7 @@ func (s *Server) writeExport(hc huma.Context, o replica.ExportOptions) error {
 	return out.end()
 }
 
-// deadlined gives every write writeTimeout.
+// deadlined is a writer that applies writeTimeout to each write.
 type deadlined struct {
 	w  io.Writer
 	rc *http.ResponseController
@@ -155,7 +155,8 @@ type heldResponse struct {
 func (h *heldResponse) WriteHeader(status int)      { h.status = status }
 func (h *heldResponse) Write(p []byte) (int, error) { return h.body.Write(p) }
 
-// readImport takes in an export. An error means that nothing was taken in, that it is not on disk, or that the node can't go on.
+// readImport imports an export. An error means that nothing was imported, that the result is not on disk, or that the
+// node cannot continue.
 func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput) (*ImportReport, error) {
 	if o.Overwrite && !o.Adopt {
 		return nil, invalid("query.overwrite", "true", "needs adopt: a plain import never replaces newer state")

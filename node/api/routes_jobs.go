@@ -52,7 +52,7 @@ func (s *Server) registerJobs(api huma.API) {
 	s.registerResults(api)
 }
 
-// work finds the jobs of a topic and its name.
+// work returns the Jobs of a topic and the topic's resolved name.
 func (s *Server) work(topic string) (Jobs, string, error) {
 	work, err := s.node.Work(topic)
 	if err != nil {
@@ -100,7 +100,7 @@ func (s *Server) submitJob(ctx context.Context, in *submitInput) (*submitOutput,
 	return &submitOutput{Location: "/v1/jobs/" + id.String(), Body: jobOf(p, topic)}, nil
 }
 
-// definition reads a JobSpec. What only the job's kind knows is checked when it is submitted.
+// definition converts a JobSpec to a job. Checks that depend on the job's kind happen on submission.
 func definition(spec *JobSpec) (nonce.Job, error) {
 	if lines := strings.Count(spec.Input, "\n"); lines > nonce.MaxItems { // before a string is allocated for each
 		return nonce.Job{}, problem(node.CodeBadJob,
@@ -141,7 +141,7 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 	return job, nil
 }
 
-// submission is a request to submit, as far as the job depends on it.
+// submission is the part of a submit request that determines the job.
 type submission struct {
 	topic string
 	spec  JobSpec
@@ -150,7 +150,7 @@ type submission struct {
 // maxSubmissions is how many Idempotency-Keys are remembered.
 const maxSubmissions = 256
 
-// submissions remembers which job an Idempotency-Key stands for. The zero value remembers none.
+// submissions maps Idempotency-Keys to the jobs that were submitted with them. The zero value is ready to use.
 type submissions struct {
 	mu   sync.Mutex
 	keys []string // oldest first
@@ -162,8 +162,8 @@ type submittedJob struct {
 	id   nonce.JobID
 }
 
-// do submits, or gives the job that was submitted under key before. Requests that have a key go one after the other, so
-// that two at once are one job.
+// do calls submit, or returns the job that was already submitted with key. Requests with a key are serialized, so that
+// concurrent duplicates create only one job.
 func (s *submissions) do(key string, what submission, submit func() (nonce.JobID, error)) (nonce.JobID, error) {
 	if key == "" {
 		return submit()
@@ -209,7 +209,7 @@ type jobInput struct {
 	ID string `path:"id" maxLength:"128" doc:"job ID, job name or unique ID prefix"`
 }
 
-// find finds the job that a request names.
+// find looks up the job that a request names.
 func (s *Server) find(ctx context.Context, in *jobInput) (Jobs, string, nonce.Progress, error) {
 	none := nonce.Progress{}
 	work, topic, err := s.work(in.Topic)
@@ -254,7 +254,7 @@ func (s *Server) cancelJob(ctx context.Context, in *jobInput) (*output[Job], err
 	if err != nil {
 		return nil, err
 	}
-	if err := work.Cancel(ctx, p.ID); err != nil && !errors.Is(err, worker.ErrOver) { // what is over is as good as cancelled
+	if err := work.Cancel(ctx, p.ID); err != nil && !errors.Is(err, worker.ErrOver) { // cancelling a finished job is not an error
 		return nil, s.failJob(err, in.ID)
 	}
 	if p, err = work.Job(ctx, p.ID); err != nil {
@@ -278,13 +278,14 @@ func (s *Server) removeJob(ctx context.Context, in *jobInput) (*output[Job], err
 	return &output[Job]{jobOf(p, topic)}, nil
 }
 
-// A job that was submitted on another node a moment ago is not known here yet. Who wants to watch it waits for it.
+// A job that was just submitted on another node may not have arrived yet. A watch waits for it for jobComes, polling
+// every jobLook.
 const (
 	jobComes = 2 * time.Second
 	jobLook  = 50 * time.Millisecond
 )
 
-// await is find that gives the job time to come.
+// await is like find, but waits up to jobComes for the job to arrive.
 func (s *Server) await(ctx context.Context, in *jobInput) (Jobs, string, nonce.Progress, error) {
 	for end := time.Now().Add(jobComes); ; {
 		work, topic, p, err := s.find(ctx, in)
@@ -317,7 +318,7 @@ func (s *Server) watchJob(ctx context.Context, in *jobInput) (func(huma.Context)
 	}, nil
 }
 
-// untilOver ends seq with the job, so that its last state is sent at once.
+// untilOver ends seq when the job ends, so that its final state is sent immediately.
 func untilOver(seq iter.Seq2[nonce.Progress, error]) iter.Seq2[nonce.Progress, error] {
 	return func(yield func(nonce.Progress, error) bool) {
 		for p, err := range seq {
@@ -328,7 +329,7 @@ func untilOver(seq iter.Seq2[nonce.Progress, error]) iter.Seq2[nonce.Progress, e
 	}
 }
 
-// runningJobs are the running jobs of all topics. A topic without work has none.
+// runningJobs returns the running jobs of the given topics. It skips topics that do not support jobs.
 func (s *Server) runningJobs(ctx context.Context, topics []string) []JobSummary {
 	running := []JobSummary{}
 	for _, topic := range topics {
@@ -385,7 +386,7 @@ func foundOf(r nonce.Result) Found {
 
 func rangeOf(r nonce.Range) Range { return Range{Start: Uint64(r.Start), End: Uint64(r.End)} }
 
-// ownerText is the peer id of a worker or submitter, "" of nobody.
+// ownerText returns the peer ID of a worker or submitter, or "" for the zero ID.
 func ownerText(id nonce.ID) string {
 	if id == (nonce.ID{}) {
 		return ""
@@ -393,7 +394,7 @@ func ownerText(id nonce.ID) string {
 	return text(replica.PeerOf(gossipstate.ID(id)))
 }
 
-// failJob makes an answer of an error of the work on a topic. job is how the request named the job.
+// failJob converts an error of a job operation to an API error. job is the name or ID that the request used.
 func (s *Server) failJob(err error, job string) *Error {
 	var wrong *worker.JobError
 	switch {

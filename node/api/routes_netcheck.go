@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// netcheckTimeout bounds one netcheck: a peer that has to be connected first, and dials both ways.
+// netcheckTimeout bounds one netcheck. It leaves time to connect to a peer and then dial in both directions.
 const netcheckTimeout = 45 * time.Second
 
 func (s *Server) registerNetcheck(api huma.API) {

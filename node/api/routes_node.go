@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-// output is an answer with a JSON body.
+// output is a response with a JSON body.
 type output[T any] struct{ Body T }
 
 // register declares every operation.
@@ -157,7 +157,7 @@ func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberSto
 			continue
 		}
 		story, err := s.node.Story(ctx, id)
-		if err != nil && !errors.Is(err, replica.ErrNotFound) { // it may have been forgotten a moment ago
+		if err != nil && !errors.Is(err, replica.ErrNotFound) { // the member may have just been forgotten
 			return nil, s.fail(err, "")
 		}
 		return &output[MemberStory]{MemberStory{
@@ -168,11 +168,11 @@ func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberSto
 	return nil, unknownMember(in.ID)
 }
 
-// minSuffix is how short a suffix of a peer id may be.
+// minSuffix is the minimum length of a peer ID suffix that identifies a peer.
 const minSuffix = 4
 
-// resolve finds the peer that who names: by its id, by a member's name, or by the suffix of one member's id. A name means the
-// live member if the others of that name are dead or have left, as after a pod was replaced.
+// resolve finds the peer that who identifies: by full ID, by member name, or by a unique suffix of a member's ID. A
+// shared name selects the live member if all others with that name are dead or have left, as after a pod was replaced.
 func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 	if id, err := peer.Decode(who); err == nil {
 		if _, err := replica.OwnerOf(id); err != nil {
@@ -181,7 +181,7 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		return id, nil
 	}
 	if who == "" {
-		return "", unknownMember(who) // and none whose name is not known
+		return "", unknownMember(who) // must not match a member whose name is unknown
 	}
 	members, err := s.node.Members(ctx)
 	if err != nil {
@@ -217,7 +217,7 @@ func ambiguousPeer(who string, matches []replica.Member) *Error {
 
 func idAndStatus(m replica.Member) string { return fmt.Sprintf("%s (%s)", m.ID, m.Status) }
 
-// resolveAmong is resolve that also finds a peer which is no member, by the end of its id, if it is the only one of others.
+// resolveAmong is like resolve, but also finds a non-member whose ID is the only one in others with the suffix who.
 func (s *Server) resolveAmong(ctx context.Context, who string, others func() ([]peer.ID, error)) (peer.ID, error) {
 	id, err := s.resolve(ctx, who)
 	unknown := (*Error)(nil)

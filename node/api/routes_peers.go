@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	// dialTimeout bounds an attempt at all addresses of a peer; one takes 5 s at most, and some begin late.
+	// dialTimeout bounds the dial of all addresses of a peer. Each takes at most 5 s, and some start with a delay.
 	dialTimeout = 15 * time.Second
-	// pingPause is the time between two pings, and pongTimeout how long an answer may take: a relay and a long way take 1 s.
+	// pingPause is the interval between pings, and pongTimeout the limit for a reply. A long relayed path takes about 1
+	// s.
 	pingPause   = time.Second
 	pongTimeout = 5 * time.Second
 )
@@ -71,7 +72,7 @@ func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], 
 	return &output[Peer]{p}, nil
 }
 
-// connected is a peer after the node has connected to it.
+// connected connects to a peer and returns a description of the connection.
 func (s *Server) connected(ctx context.Context, info peer.AddrInfo) (Peer, error) {
 	if info.ID == s.node.Info().ID {
 		return Peer{}, itself()
@@ -109,7 +110,7 @@ func (s *Server) disconnect(ctx context.Context, in *memberInput) (*output[PeerA
 	return &output[PeerAddress]{PeerAddress{Addr: "/p2p/" + id.String()}}, nil
 }
 
-// resolvePeer is resolve that also finds a connected peer which is no member.
+// resolvePeer is like resolve, but also finds connected non-members.
 func (s *Server) resolvePeer(ctx context.Context, who string) (peer.ID, error) {
 	return s.resolveAmong(ctx, who, func() ([]peer.ID, error) {
 		return list(s.node.Peers(), func(p node.Peer) peer.ID { return p.ID }), nil
@@ -156,7 +157,7 @@ func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), e
 	}, nil
 }
 
-// pongs pings a peer count times and yields what became of each ping.
+// pongs pings a peer count times and yields the result of each ping.
 func (s *Server) pongs(ctx context.Context, id peer.ID, name string, count int) iter.Seq2[Pong, error] {
 	return func(yield func(Pong, error) bool) {
 		next := time.NewTicker(pingPause)

@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	// pageBytes is how many bytes of values a page of the list holds, but for its first entry.
+	// pageBytes bounds the total size of the values on one page of a list. A page always holds at least one entry.
 	pageBytes = 1 << 20
-	maxWait   = 10 * time.Minute // a guess: longer waits are a script's mistake
+	maxWait   = 10 * time.Minute // a guess: a longer wait is probably a mistake in a script
 )
 
 // TopicParam is the parameter common to all state and job operations. The parameter types are exported only because huma
@@ -44,10 +44,10 @@ func (s *Server) registerState(api huma.API) {
 	huma.Register(api, one, s.get)
 	put := operation(api, http.MethodPut, "/v1/state/{key...}", "state-set",
 		"Set a key; the request body is the raw value")
-	put.MaxBodyBytes = wire.MaxValue + 1 // huma refuses a body that fills the limit
+	put.MaxBodyBytes = wire.MaxValue + 1 // huma rejects a body of exactly MaxBodyBytes
 	put.RequestBody = &huma.RequestBody{}
 	huma.Register(api, put, s.set)
-	put.RequestBody.Required = false // an empty value is one
+	put.RequestBody.Required = false // an empty value is valid
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/state", "state-delete-prefix", "Delete all keys with a prefix, atomically"), s.deletePrefix)
 	s.registerTxn(api)
@@ -57,7 +57,7 @@ func (s *Server) registerState(api huma.API) {
 		"Get the digest of a topic and, with all, the digest of every live holder"), s.digest)
 }
 
-// topic finds the topic that a request names.
+// topic looks up the topic that a request names.
 func (s *Server) topic(name string) (Topic, error) {
 	t, err := s.node.Topic(name)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *Server) topic(name string) (Topic, error) {
 	return t, nil
 }
 
-// owner finds the owner that a request names, "" for "".
+// owner resolves the owner that a request names. It returns the empty ID if who is empty.
 func (s *Server) owner(ctx context.Context, who string) (peer.ID, error) {
 	if who == "" {
 		return "", nil
@@ -157,7 +157,7 @@ func listVisible(ctx context.Context, t Topic, o replica.ListOptions) (visible [
 	return visible, nil
 }
 
-// cursor is the last entry of a page. The next page begins behind it, whatever has changed meanwhile.
+// cursor identifies the last entry of a page. The next page starts after it, even if the state has changed since.
 type cursor struct {
 	key   string
 	owner peer.ID
@@ -168,7 +168,7 @@ func (c cursor) before(v replica.Value) bool {
 	return cmp.Or(strings.Compare(c.key, v.Key), strings.Compare(string(c.owner), string(v.Owner))) < 0
 }
 
-// String is opaque to clients: the owner's id in bytes, its length before it, and the key, as base64.
+// String encodes c for clients, which treat it as opaque: base64 of the length-prefixed owner ID, followed by the key.
 func (c cursor) String() string {
 	b := append([]byte{byte(len(c.owner))}, c.owner...)
 	return base64.RawURLEncoding.EncodeToString(append(b, c.key...))
@@ -205,11 +205,11 @@ type oneInput struct {
 	Raw     bool   `query:"raw" doc:"return exactly the bytes of the value, with its stored Content-Type, instead of JSON"`
 }
 
-// valueOutput is an entry and its ETag, or what was under its key.
+// valueOutput is the response for one key: an entry with its ETag, or the key's history.
 type valueOutput struct {
 	ETag        string `header:"ETag"`
-	ContentType string `header:"Content-Type" hidden:"true"`            // only of a raw value
-	Policy      string `header:"Content-Security-Policy" hidden:"true"` // likewise
+	ContentType string `header:"Content-Type" hidden:"true"`            // set only for a raw value
+	Policy      string `header:"Content-Security-Policy" hidden:"true"` // set only for a raw value
 	Body        any
 }
 
@@ -241,7 +241,7 @@ func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 	return in.respond(v), nil
 }
 
-// past answers what stood under a key: all of it, or one version.
+// past responds with a key's history, or with one version from it.
 func (s *Server) past(ctx context.Context, t Topic, in *oneInput, owner peer.ID) (*valueOutput, error) {
 	versions, err := t.History(ctx, in.Key, owner)
 	if err != nil {
@@ -317,7 +317,7 @@ func (s *Server) set(ctx context.Context, in *setInput) (*writtenOutput, error) 
 		}
 		o.TTL = ttl
 	}
-	value := bytes.Clone(in.RawBody) // huma uses the buffer again
+	value := bytes.Clone(in.RawBody) // huma reuses the buffer
 	return s.write(ctx, &in.WriteParams, o, func(t Topic, o replica.WriteOptions) (replica.Written, error) {
 		return t.Set(ctx, in.Key, value, o)
 	})
@@ -329,7 +329,8 @@ func (s *Server) delete(ctx context.Context, in *WriteParams) (*writtenOutput, e
 	})
 }
 
-// write does what PUT and DELETE have in common: conditions before do, waiting after it.
+// write implements the common part of PUT and DELETE: it parses the conditions, calls do, and then waits for
+// confirmations.
 func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOptions,
 	do func(Topic, replica.WriteOptions) (replica.Written, error),
 ) (*writtenOutput, error) {
@@ -370,7 +371,8 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 	return out, nil
 }
 
-// condition reads If-Match and If-None-Match: nil is none, 0 that the key must be absent.
+// condition parses If-Match and If-None-Match. It returns nil for no condition, and a clock of 0 if the key must be
+// absent.
 func (in *WriteParams) condition() (*gossipstate.Clock, error) {
 	switch {
 	case in.IfMatch != "" && in.IfNoneMatch != "":
@@ -390,7 +392,7 @@ func (in *WriteParams) condition() (*gossipstate.Clock, error) {
 	return &c, nil
 }
 
-// cancelAtClose calls cancel when the server stops, until the function it returns is called.
+// cancelAtClose arranges for cancel to be called when the server stops. Calling release undoes that.
 func (s *Server) cancelAtClose(cancel context.CancelFunc) (release func()) {
 	done := make(chan struct{})
 	ended := make(chan struct{})
@@ -405,7 +407,7 @@ func (s *Server) cancelAtClose(cancel context.CancelFunc) (release func()) {
 	return func() { close(done); <-ended }
 }
 
-// contentType is what a value is stored with.
+// contentType returns the content type to store with a value: the request's, or else one derived from the value.
 func contentType(header string, value []byte) string {
 	if header != "" && !strings.HasPrefix(header, "application/x-www-form-urlencoded") {
 		return header
@@ -448,7 +450,7 @@ func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreement
 	for _, m := range members {
 		names[m.ID] = m.Name
 	}
-	if own, err = t.Digest(ctx); err != nil { // what others are compared with is as new as their answers
+	if own, err = t.Digest(ctx); err != nil { // read it again, so that it is as recent as the members' responses
 		return nil, s.fail(err, "")
 	}
 	all := agreementsOf(own, answers, names)

@@ -88,26 +88,26 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 	}
 	w.topic = t.Name()
 	return func(hc huma.Context) {
-		w := w // one for each stream
+		w := w // each stream gets its own copy
 		relayBursts(s, hc, watchBurst, func(ctx context.Context) iter.Seq2[replica.Event, error] {
 			return withoutHidden(begin(ctx, t), in.Prefix)
 		}, w.write)
 	}, nil
 }
 
-// stateWriter turns the events of one Watch into those of one stream.
+// stateWriter converts the events of one Watch to the events of one HTTP stream.
 type stateWriter struct {
 	server   *Server
 	topic    string
 	omits    func(replica.Event) bool
-	last     uint64 // newest number the reader has seen
-	behind   bool   // the reader has missed what came after last, and is not told yet
-	snapshot bool   // the reader wants the snapshot that comes now
-	live     bool   // synced: what comes is changes
+	last     uint64 // newest event ID that the client has seen
+	behind   bool   // the client has missed events after last and has not been sent a gap yet
+	snapshot bool   // the client needs the snapshot that comes next
+	live     bool   // the snapshot is complete, and further events are changes
 }
 
-// write sends e. Changes and synced carry numbers; what is in a snapshot does not, so that a reader who leaves in the
-// middle of one does not resume behind it.
+// write sends e. Changes and the synced event carry IDs. Snapshot entries do not, so that a client that disconnects
+// during a snapshot does not resume after it.
 func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error) {
 	if w.omits(e) {
 		return false, nil
@@ -153,8 +153,8 @@ func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error)
 // changeEvents are the names of the events that report a change.
 var changeEvents = map[replica.EventKind]string{replica.Put: EventPut, replica.Deleted: EventDel, replica.Lost: EventLost}
 
-// gap is what the reader has missed when the snapshot that follows is of the number now. A reader that knows a larger
-// number saw it in an earlier life of the node, whose numbers say nothing in this one.
+// gap returns the range of event IDs that the client has missed, given that the next snapshot has the ID now. If the
+// client has a larger ID, it is from an earlier run of the node and has no meaning in this one.
 func (w *stateWriter) gap(now uint64) Gap {
 	if w.last > now {
 		return Gap{From: 1, To: Uint64(now)}
@@ -162,7 +162,7 @@ func (w *stateWriter) gap(now uint64) Gap {
 	return Gap{From: Uint64(w.last + 1), To: Uint64(now)}
 }
 
-// eventTypes are what /v1/events can tell.
+// eventTypes are the event types that /v1/events supports.
 var eventTypes = []string{EventMember}
 
 type eventsInput struct {

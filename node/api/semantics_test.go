@@ -17,14 +17,14 @@ import (
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
-// model is a topic as its events alone tell it, however they came.
+// model reconstructs a topic from its events, whether they come from the library or the API.
 type model struct {
 	live   map[string]string // value by owner and key
-	told   []string          // changes since synced, with their numbers
+	told   []string          // changes since synced, with their IDs
 	synced bool
 }
 
-// take replays one event. What an event says was there before must be what the model has.
+// take applies one event, and checks that the event's old value matches the model.
 func (m *model) take(t *testing.T, kind string, id uint64, c Change) {
 	key := c.Value.Owner + " " + c.Value.Key
 	if !strings.HasPrefix(c.Value.Key, "~/") {
@@ -51,12 +51,12 @@ func (m *model) take(t *testing.T, kind string, id uint64, c Change) {
 
 func changeOf(e replica.Event) Change { return whitebox.ChangeOf(e).(Change) }
 
-// eventName is the kind of a library event as the API calls it.
+// eventName maps the library's event kinds to the API's event names.
 var eventName = map[replica.EventKind]string{
 	replica.Put: EventPut, replica.Deleted: EventDel, replica.Lost: EventLost, replica.Synced: EventSynced,
 }
 
-// receive returns what c gives next. The test fails when ctx ends first.
+// receive returns the next value from c. It fails the test if ctx ends first.
 func receive[T any](ctx context.Context, t *testing.T, c <-chan T) (next T) {
 	t.Helper()
 	select {
@@ -67,18 +67,19 @@ func receive[T any](ctx context.Context, t *testing.T, c <-chan T) (next T) {
 	return next
 }
 
-// The library's Watch and the API's stream tell the same, number by number, although their readers write while they read and
-// the stream breaks off and is resumed.
-func TestTheLibraryAndTheStreamTellTheSame(t *testing.T) {
+// The library's Watch and the API's stream must report the same events with the same IDs, even though their consumers
+// write while they read, and the stream is interrupted and resumed.
+func TestLibraryWatchAndAPIStreamReportTheSameEvents(t *testing.T) {
 	const asks = 12
 	n, client, _ := realNode(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // only for events that are lost: some 250 writes wait for the disk
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // expires only if events are lost; generous because about 250 writes wait for the disk
 	defer cancel()
 	topic, err := n.Topic("main")
 	require.NoError(t, err)
 	library, stream := model{live: map[string]string{}}, model{live: map[string]string{}}
 	synced, answered, ended := make(chan string, 2), make(chan string, 2*asks), make(chan error, 2)
-	// step follows up one event inside the loop that reads it: any call is allowed there. It says whether that was the last.
+	// step reacts to one event from inside the watch loop, where any call is allowed. It reports whether the event was
+	// the last.
 	step := func(who string, m *model, kind string, v *Value, write func(key string) error) (last bool, err error) {
 		switch {
 		case kind == EventSynced && len(m.told) == 0:
@@ -127,7 +128,7 @@ func TestTheLibraryAndTheStreamTellTheSame(t *testing.T) {
 					if last || err != nil {
 						return err
 					}
-					if len(stream.told) >= 40*(left+1) { // now and then it breaks off
+					if len(stream.told) >= 40*(left+1) { // disconnect every 40 events
 						left++
 						o = WatchOptions{Since: new(uint64(e.ID))}
 						break

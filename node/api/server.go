@@ -26,26 +26,27 @@ import (
 )
 
 const (
-	// shutdownGrace is how long requests under way may take once the server stops. A guess: local requests take
-	// milliseconds, and those that wait are told to end.
+	// shutdownGrace is how long requests in progress may take once the server stops. A guess: local requests take
+	// milliseconds, and waiting ones are cancelled.
 	shutdownGrace = 2 * time.Second
-	// headerTimeout is how long a client may take to send the head of a request.
+	// headerTimeout is how long a client may take to send the request headers.
 	headerTimeout = 5 * time.Second
-	// refusedTimeout is how long the body of a request that is refused may take: it is read so that the client sees the answer.
+	// refusedTimeout is how long the body of a rejected request is read, which lets the client receive the response.
 	refusedTimeout = time.Second
-	// maxProbes is how many connections there are at a time to Config.Probes. A probe takes milliseconds, so it is what strangers may
-	// hold. A guess.
+	// maxProbes is the maximum number of concurrent connections to Config.Probes. A probe takes milliseconds, so this
+	// mainly bounds idle, unauthenticated connections. A guess.
 	maxProbes = 64
-	// maxStrangers is how many connections there are at a time to the API over TCP on which no request has brought a token yet. Who has one
-	// brings it within milliseconds. A guess.
+	// maxStrangers is the maximum number of TCP connections to the API that have not presented a token yet. A
+	// legitimate client presents one within milliseconds. A guess.
 	maxStrangers = 256
-	// scrapeTimeout is how long a client may take to read an answer there: as long as Prometheus waits for one by default.
+	// scrapeTimeout is how long a client may take to read a response at Config.Probes. It is Prometheus's default
+	// scrape timeout.
 	scrapeTimeout = 10 * time.Second
-	// idleTimeout closes connections that nobody uses.
+	// idleTimeout is how long an idle connection is kept open.
 	idleTimeout = 2 * time.Minute
 )
 
-const ofProbes = "metrics.listen" // the node's setting that is Config.Probes
+const ofProbes = "metrics.listen" // the node setting that corresponds to Config.Probes
 
 // Config configures a Server.
 type Config struct {
@@ -129,7 +130,7 @@ func (c *Config) CheckFiles() error {
 	return (&Server{cfg: *c, listen: listen}).readFiles()
 }
 
-// secured says what is missing to serve at e.
+// secured returns an error if c lacks the security settings that serving at e requires.
 func (c *Config) secured(e endpoint) error {
 	missing := func(detail, hint string) error { return &ListenError{Addr: c.Listen, Detail: detail, Hint: hint} }
 	switch {
@@ -148,7 +149,7 @@ func (c *Config) secured(e endpoint) error {
 // Server serves the API of one node.
 type Server struct {
 	node      Node
-	full      *node.Node // behind node; nil if there is none
+	full      *node.Node // the node that the field node wraps, or nil
 	cfg       Config
 	listen    endpoint
 	tokens    tokenSet
@@ -160,10 +161,10 @@ type Server struct {
 	strangers connlimit.Set // TCP connections that have not sent a valid token yet
 	submitted submissions
 	encoded   eventcache.Cache
-	netcheck  atomic.Pointer[node.Netcheck] // the last one; nil: there was none
+	netcheck  atomic.Pointer[node.Netcheck] // result of the last netcheck, or nil
 
-	closing chan struct{}  // closed when the server stops: streams end, waits give up
-	active  sync.WaitGroup // requests under way
+	closing chan struct{}  // closed when the server stops, which ends streams and waits
+	active  sync.WaitGroup // requests in progress
 
 	reloading sync.Mutex // serializes the reading of files, and guards tokenFile
 	tokenFile string
@@ -307,9 +308,9 @@ func (s *Server) Serve(ctx context.Context) error {
 	}
 	if s.probesOn != nil {
 		probes := s.server(requests, s.probes)
-		probes.ReadTimeout = headerTimeout // none of them needs a body
+		probes.ReadTimeout = headerTimeout // no probe request has a body
 		probes.WriteTimeout = scrapeTimeout
-		probes.SetKeepAlivesEnabled(false) // a place is for one answer
+		probes.SetKeepAlivesEnabled(false) // free the connection slot after each response
 		probes.ConnState = (&connlimit.Set{Limit: maxProbes}).Track
 		servers = append(servers, probes)
 		go func() { served <- probes.Serve(s.probesOn) }()
@@ -388,12 +389,13 @@ func (s *Server) closeListeners() (err error) {
 	return err
 }
 
-// humaConfig is huma's configuration: JSON only, no docs page (it loads scripts from elsewhere), no $schema links.
+// humaConfig returns huma's configuration: JSON only, no docs page (it loads third-party scripts), and no $schema
+// links.
 func (s *Server) humaConfig() huma.Config {
 	cfg := huma.DefaultConfig("p2pnode", s.node.Info().Version)
 	cfg.DocsPath = ""
 	cfg.SchemasPath = ""
-	cfg.OpenAPIPath = "" // huma builds the document in a handler, unguarded; see serveOpenAPI
+	cfg.OpenAPIPath = "" // huma would build the document without synchronization; see serveOpenAPI
 	cfg.CreateHooks = nil
 	format := huma.Format{Marshal: encodeResponse, Unmarshal: huma.DefaultJSONFormat.Unmarshal}
 	cfg.Formats = map[string]huma.Format{"application/json": format, "json": format}
@@ -402,7 +404,8 @@ func (s *Server) humaConfig() huma.Config {
 	return cfg
 }
 
-// allowedHost reports whether a request may name host, which is in lower case and has neither port nor brackets.
+// allowedHost reports whether host is acceptable in a Host header. host must be in lower case, without port or
+// brackets.
 func (s *Server) allowedHost(host string) bool {
 	if host == "localhost" || slices.Contains(s.cfg.AllowHosts, host) || s.usesTLS() && s.cert.Load().Current().Leaf.VerifyHostname(host) == nil {
 		return true

@@ -24,7 +24,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/sockettest"
 )
 
-func TestConfigFaultsAreAllNamed(t *testing.T) {
+func TestValidateReportsEveryInvalidConfigField(t *testing.T) {
 	err := (&Config{}).Validate()
 	for _, field := range []string{"Listen", "Stop", "Logger"} {
 		require.ErrorContains(t, err, field)
@@ -61,7 +61,7 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 	require.ErrorContains(t, cfg.Validate(), "field Probes")
 }
 
-func TestSocketIsItsOwnersAlone(t *testing.T) {
+func TestSocketIsPrivateAndRemovedOnStop(t *testing.T) {
 	s := serve(t, newFakeNode())
 	info, err := os.Lstat(s.socket)
 	require.NoError(t, err)
@@ -69,12 +69,12 @@ func TestSocketIsItsOwnersAlone(t *testing.T) {
 	require.Equal(t, "unix:"+s.socket, s.server.Addr())
 	s.cancel()
 	require.NoError(t, <-s.done)
-	s.done <- nil // for the cleanup
+	s.done <- nil // the test's cleanup reads it again
 	_, err = os.Lstat(s.socket)
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
-func TestSocketWithALongPath(t *testing.T) {
+func TestSocketPathOfMaximumLengthWorks(t *testing.T) {
 	dir := sockettest.Dir(t)
 	path := filepath.Join(dir, strings.Repeat("s", locate.MaxSocketPath-len(dir)-1))
 	require.Len(t, path, locate.MaxSocketPath)
@@ -95,7 +95,7 @@ func TestSecondServerIsRefused(t *testing.T) {
 	require.NoError(t, err, "the first one is as it was")
 }
 
-// deadSocket leaves a socket at path that nobody listens on.
+// deadSocket creates a stale socket file at path.
 func deadSocket(t *testing.T, path string) {
 	t.Helper()
 	l, err := net.Listen("unix", path)
@@ -124,7 +124,7 @@ func TestSocketOfADeadNodeIsReplaced(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
-func TestPortWithoutANodeIsNoDeadSocket(t *testing.T) {
+func TestClosedTCPPortIsNotReportedAsStaleSocket(t *testing.T) {
 	client, err := NewClient("tcp://127.0.0.1:1")
 	require.NoError(t, err)
 	_, err = client.Livez(t.Context())
@@ -134,7 +134,7 @@ func TestPortWithoutANodeIsNoDeadSocket(t *testing.T) {
 	require.False(t, unreachable.Stale())
 }
 
-func TestFileThatIsNoSocketIsLeftAlone(t *testing.T) {
+func TestRegularFileAtSocketPathIsNotRemoved(t *testing.T) {
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	require.NoError(t, os.WriteFile(path, []byte("precious"), 0o600))
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
@@ -150,13 +150,13 @@ func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
-	require.NoError(t, os.Rename(path, path+".old")) // keeps its inode from being used again
+	require.NoError(t, os.Rename(path, path+".old")) // prevents reuse of its inode
 	deadSocket(t, path)
 	require.NoError(t, server.Close())
 	require.FileExists(t, path)
 }
 
-func TestSocketsFolderIsMade(t *testing.T) {
+func TestSocketDirectoryIsCreated(t *testing.T) {
 	dir := filepath.Join(sockettest.Dir(t), "a", "b")
 	server, err := New(newFakeNode(), config(t, "unix:"+filepath.Join(dir, "api.sock")))
 	require.NoError(t, err)
@@ -167,7 +167,7 @@ func TestSocketsFolderIsMade(t *testing.T) {
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm())
 }
 
-func TestLoopbackTCP(t *testing.T) {
+func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
 	server, err := New(newFakeNode(), config(t, "tcp://127.0.0.1:0"))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
@@ -197,7 +197,7 @@ func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
 	s := serve(t, newFakeNode(), "Node.internal", "[fd00::1]")
 	for name, c := range map[string]struct {
 		header []string
-		code   string // "": served
+		code   string // empty if the request is served
 	}{
 		"localhost":                       {[]string{"Host", "localhost"}, ""},
 		"with a port":                     {[]string{"Host", "LOCALHOST:4748"}, ""},
@@ -231,7 +231,7 @@ func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
 	}
 }
 
-func TestUnknownPathsAndMethodsAreProblemsToo(t *testing.T) {
+func TestUnknownPathsAndMethodsReturnProblemDocuments(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for request, code := range map[string]string{
 		"GET /":                   node.CodeNotFound,
@@ -263,7 +263,7 @@ type panickingNode struct{ *fakeNode }
 
 func (panickingNode) Status(context.Context) (node.Status, error) { panic("boom") }
 
-func TestPanicIsAnAnswerAndALine(t *testing.T) {
+func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
 	n := panickingNode{newFakeNode()}
 	var log strings.Builder
 	cfg := config(t, "unix:none")
@@ -302,7 +302,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 	require.ErrorAs(t, err, &unreachable)
 }
 
-func TestServerCutsOffWhatDoesNotEnd(t *testing.T) {
+func TestShutdownClosesStalledRequests(t *testing.T) {
 	s := serve(t, newFakeNode())
 	conn, err := net.Dial("unix", s.socket)
 	require.NoError(t, err)
@@ -312,13 +312,13 @@ func TestServerCutsOffWhatDoesNotEnd(t *testing.T) {
 	s.cancel()
 	require.NoError(t, <-s.done)
 	s.done <- nil
-	_, err = io.ReadAll(conn) // ends
+	_, err = io.ReadAll(conn) // returns because the server has closed the connection
 	if err != nil {
 		require.ErrorIs(t, err, syscall.ECONNRESET)
 	}
 }
 
-func TestStopIsPassedOn(t *testing.T) {
+func TestStopRouteCallsConfigStop(t *testing.T) {
 	s := serve(t, newFakeNode())
 	require.NoError(t, s.client.Stop(t.Context()))
 	<-s.stops
@@ -326,7 +326,7 @@ func TestStopIsPassedOn(t *testing.T) {
 	<-s.stops
 }
 
-func TestClientTellsWhatIsWrongWithTheOtherEnd(t *testing.T) {
+func TestClientExplainsBadAddressOrServer(t *testing.T) {
 	_, err := NewClient("127.0.0.1:port")
 	var wrong *ListenError
 	require.ErrorAs(t, err, &wrong)
@@ -363,7 +363,7 @@ func TestEchoedInputIsCutBetweenRunes(t *testing.T) {
 	}
 }
 
-func TestErrorSaysAllFaults(t *testing.T) {
+func TestErrorMessageListsAllFaults(t *testing.T) {
 	e := &Error{Code: node.CodeValidation, Detail: "the request is not valid"}
 	e.Errors = []Fault{{Location: "a", Message: "one"}, {Location: "b", Message: "two"}}
 	require.EqualError(t, e, "the request is not valid: a: one; b: two")

@@ -11,7 +11,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestSimulationEqualsALocalOne(t *testing.T) {
+func TestSimulationOverTheAPIMatchesALocalRun(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for _, model := range experiment.Models() {
 		cfg := experiment.DefaultConfig(model)

@@ -13,10 +13,10 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
-// probeTimeout bounds the question whether a socket's owner still lives. A dead one refuses at once.
+// probeTimeout bounds the dial that checks whether a socket is still in use. A stale socket refuses it immediately.
 const probeTimeout = time.Second
 
-// listenOn listens on e. addr is how e was written, for errors.
+// listenOn listens on e. addr is the address as the user wrote it, for error messages.
 func listenOn(e endpoint, addr string) (net.Listener, error) {
 	if e.Network == "unix" {
 		return openSocket(addr, e.Address, restrictSocket)
@@ -31,8 +31,8 @@ func listenOn(e endpoint, addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// openSocket listens on a unix socket that only this user can use. A socket that a dead process left is replaced;
-// the lock of the data directory keeps two nodes from doing so at once.
+// openSocket listens on a Unix socket that only this user can access. It replaces a stale socket left by a dead
+// process. The data directory's lock prevents two nodes from doing that concurrently.
 func openSocket(addr, path string, restrict func(fd uintptr) error) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "choose another --home or --api"}
@@ -64,7 +64,7 @@ func openSocket(addr, path string, restrict func(fd uintptr) error) (net.Listene
 	return own, nil
 }
 
-// removeStale removes the socket at path when nobody answers there.
+// removeStale removes the socket at path if no process listens on it.
 func removeStale(addr, path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -95,7 +95,8 @@ func removeStale(addr, path string) error {
 	return nil
 }
 
-// cause is the innermost error: it names neither the operation nor the path, which the address says already.
+// cause returns the text of the innermost error. That omits the operation and the path, which the caller's message
+// already has.
 func cause(err error) string {
 	for {
 		inner := errors.Unwrap(err)
@@ -106,7 +107,7 @@ func cause(err error) string {
 	}
 }
 
-// ownSocket removes its path when it closes, unless another process has put its own socket there.
+// ownSocket is a listener that removes its socket file on Close, unless another process has replaced the file.
 type ownSocket struct {
 	net.Listener
 	path string

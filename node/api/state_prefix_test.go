@@ -13,7 +13,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestDeletePrefixIsOneWriteAndSparesReservedKeys(t *testing.T) {
+func TestDeletePrefixIsOneWriteAndSkipsReservedKeys(t *testing.T) {
 	n, client, _ := realNode(t)
 	ctx := t.Context()
 	topic, err := n.Topic("")

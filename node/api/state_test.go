@@ -20,7 +20,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestWhatIsSetIsReadBack(t *testing.T) {
+func TestSetValueIsReadBack(t *testing.T) {
 	s := serve(t, newFakeNode())
 	w, err := s.client.Set(t.Context(), "app/color", []byte("teal"), WriteOptions{TTL: time.Hour})
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestWhatIsSetIsReadBack(t *testing.T) {
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
 }
 
-func TestTopicsAreApart(t *testing.T) {
+func TestTopicsHaveSeparateKeys(t *testing.T) {
 	s := serve(t, newFakeNode())
 	extra := s.client.WithTopic("extra")
 	_, err := extra.Set(t.Context(), "k", []byte("v"), WriteOptions{})
@@ -87,7 +87,7 @@ func TestValueOnTheWireHasStringsForLargeNumbers(t *testing.T) {
 	}, object(t, a.body))
 }
 
-func TestEveryKeyCanBeWritten(t *testing.T) {
+func TestKeysWithSpecialCharactersCanBeWritten(t *testing.T) {
 	s := serve(t, newFakeNode())
 	keys := []string{
 		"a", "app/color", "a//b", "/a", "a/", ".", "..", "../x", "a/./b", "a/../b", "//", "a b", "a?b=c#d", "a%2Fb", "~/own",
@@ -103,11 +103,11 @@ func TestEveryKeyCanBeWritten(t *testing.T) {
 		require.Equal(t, key, v.Key)
 		require.Equal(t, key, string(v.Value))
 	}
-	// what a person types is not cleaned up behind their back either
+	// A path that is sent unescaped is not normalized either.
 	require.Equal(t, "a//b", object(t, s.raw("GET", "/v1/state/a//b", "").body)["key"])
 }
 
-func TestKeyThatIsNoneIsRefused(t *testing.T) {
+func TestInvalidKeyIsRejected(t *testing.T) {
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "", nil, WriteOptions{})
 	require.Error(t, err)
@@ -119,7 +119,7 @@ func TestKeyThatIsNoneIsRefused(t *testing.T) {
 	require.NotContains(t, a.body, strings.Repeat("k", maxEcho+1), "no more than 64 bytes of what was sent come back")
 }
 
-func TestBodyIsTheValueByteByByte(t *testing.T) {
+func TestRequestBodyIsStoredUnchanged(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for name, c := range map[string]struct{ body, sent, kept string }{
 		"text without a type":   {"teal", "", "text/plain"},
@@ -145,7 +145,7 @@ func TestBodyIsTheValueByteByByte(t *testing.T) {
 	}
 }
 
-func TestValueOfEverySizeUpToTheLimit(t *testing.T) {
+func TestValuesUpToTheSizeLimitAreAccepted(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for _, size := range []int{1, 1 << 10, wire.MaxValue - 1, wire.MaxValue} {
 		value := []byte(strings.Repeat("é", size))[:size]
@@ -247,7 +247,7 @@ func TestWaitEndsWithItsRequest(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestWrongParametersAreNamed(t *testing.T) {
+func TestValidationErrorNamesTheInvalidParameter(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for request, location := range map[string]string{
 		"PUT /v1/state/k?wait=some":        "query.wait",
@@ -346,7 +346,7 @@ func TestPageOfLargeValuesEndsEarly(t *testing.T) {
 	require.Len(t, all, 40)
 }
 
-func TestDigestAndWhoAgrees(t *testing.T) {
+func TestDigestRouteReportsWhichMembersAgree(t *testing.T) {
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// pingInterval keeps proxies and readers sure that a quiet stream lives.
+	// pingInterval is how often an idle stream sends a ping, so that proxies and clients know that it is alive.
 	pingInterval = 15 * time.Second
-	// writeTimeout ends the stream of a reader that takes nothing for so long: one that stalls for some seconds may go on. One
-	// that is gone without a word costs one stream until the buffers between are full, and so much longer. Guess.
+	// writeTimeout ends a stream whose client accepts no data for this long, but tolerates a stall of several seconds.
+	// A client that vanishes holds its stream until the socket buffers are full, plus this time. Guess.
 	writeTimeout = time.Minute
 )
 
@@ -39,14 +39,14 @@ type Ping struct {
 // Synced is the data of a synced event.
 type Synced struct{}
 
-// line is one event as NDJSON has it.
+// line is the NDJSON form of an event.
 type line struct {
 	Event string `json:"event"`
 	ID    string `json:"id,omitempty"`
 	Data  any    `json:"data"`
 }
 
-// sender writes events to one reader: as server-sent events, or as NDJSON when it asked for that.
+// sender writes events to one client, as server-sent events or, on request, as NDJSON.
 type sender struct {
 	w         http.ResponseWriter
 	rc        *http.ResponseController
@@ -60,7 +60,7 @@ type sender struct {
 	position func() string // if not nil, returns the ID for a ping
 }
 
-// send writes one event. An id of 0 is none. An error means that the reader is gone.
+// send writes one event. An id of 0 is omitted. An error means that the client has disconnected.
 func (s *sender) send(event string, id uint64, data any) error {
 	return s.sendAt(event, numberID(id), data)
 }
@@ -94,7 +94,7 @@ func (s *sender) sendAt(event, id string, data any) error {
 // encode returns one event in the reader's format.
 func (s *sender) encode(event, id string, data any) ([]byte, error) {
 	var b bytes.Buffer
-	encoder := json.NewEncoder(&b) // ends with a line feed and writes no other
+	encoder := json.NewEncoder(&b) // writes exactly one line feed, at the end
 	encoder.SetEscapeHTML(false)
 	if s.ndjson {
 		if err := encoder.Encode(line{event, id, data}); err != nil {
@@ -135,7 +135,7 @@ func (s *sender) flush() error {
 	return s.rc.Flush()
 }
 
-// openStream begins the answer.
+// openStream sends the response headers of a stream and returns its sender.
 func openStream(ctx huma.Context) *sender {
 	r, w := humago.Unwrap(ctx)
 	s := &sender{w: w, rc: http.NewResponseController(w), ndjson: wantsNDJSON(r.Header.Get("Accept")), resumed: r.Header.Get(lastEventID)}
@@ -144,7 +144,7 @@ func openStream(ctx huma.Context) *sender {
 		contentType = ndjson
 	}
 	w.Header().Set("Content-Type", contentType)
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold events back
+	w.Header().Set("X-Accel-Buffering", "no") // stop nginx from buffering events
 	w.WriteHeader(http.StatusOK)
 	return s
 }
@@ -161,7 +161,7 @@ func wantsNDJSON(accept string) bool {
 	return false
 }
 
-// item is what a pump hands over.
+// item is a value or an error that pump has read from a sequence.
 type item[T any] struct {
 	value T
 	err   error
@@ -186,15 +186,15 @@ func pump[T any](ctx context.Context, seq func(context.Context) iter.Seq2[T, err
 	return ch, func() { cancel(); <-done }
 }
 
-// atMost yields the newest item of seq, at most once in interval, and the last one in any case.
+// atMost throttles seq: it yields the newest item at most once per interval, and always yields the last one.
 func atMost[T any](ctx context.Context, interval time.Duration, seq func(context.Context) iter.Seq2[T, error]) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		items, stop := pump(ctx, seq)
 		defer stop()
 		pause := time.NewTimer(interval)
 		defer pause.Stop()
-		var newest []T // none or one
-		quiet := false // within interval of the last one
+		var newest []T // holds at most one item
+		quiet := false // less than interval has passed since the last yield
 		for {
 			select {
 			case it, ok := <-items:
@@ -224,7 +224,7 @@ func atMost[T any](ctx context.Context, interval time.Duration, seq func(context
 	}
 }
 
-// sendFailure ends a stream with the reason, if the reader is still there to hear it.
+// sendFailure ends a stream with an error event, which is lost if the client has disconnected.
 func (s *Server) sendFailure(hc huma.Context, out *sender, err error) {
 	e := *s.fail(err, "")
 	r, _ := humago.Unwrap(hc)
@@ -233,8 +233,9 @@ func (s *Server) sendFailure(hc huma.Context, out *sender, err error) {
 	_ = out.send(EventError, 0, e)
 }
 
-// registerStream registers an operation whose answer is a stream. prepare checks the request and gives what writes
-// the stream; its error is an ordinary answer. events maps the names of the stream's own events to their data.
+// registerStream registers an operation that responds with a stream. prepare validates the request and returns the
+// function that writes the stream; its error is sent as an ordinary response. events maps the stream's event names to
+// their data types.
 func registerStream[I any](api huma.API, op huma.Operation, events map[string]any,
 	prepare func(ctx context.Context, in *I) (func(huma.Context), error),
 ) {
@@ -255,7 +256,7 @@ func registerStream[I any](api huma.API, op huma.Operation, events map[string]an
 	})
 }
 
-// eventSchema describes a stream as huma's own package sse does: an array of events.
+// eventSchema describes a stream as an array of events, as huma's package sse does.
 func eventSchema(api huma.API, events map[string]any) *huma.Schema {
 	all := map[string]any{EventPing: Ping{}, EventError: Error{}}
 	maps.Copy(all, events)

@@ -62,7 +62,7 @@ func run(t *testing.T, cfg Config) *Server {
 	return s
 }
 
-// ask sends a request with a token, "" for none, and returns the status and what went wrong.
+// ask sends a request with token, if it is not empty, and returns the status and the error code.
 func ask(t *testing.T, c *http.Client, method, url, token string) (status int, code string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader("{}"))
@@ -81,7 +81,7 @@ func ask(t *testing.T, c *http.Client, method, url, token string) (status int, c
 	return resp.StatusCode, answer{resp.StatusCode, resp.Header, string(body)}.code()
 }
 
-// code is that of a problem document, "" of any other answer.
+// code returns the error code of a problem document, or "" for any other response.
 func (a answer) code() string {
 	if _, rest, found := strings.Cut(a.body, `"code":"`); found {
 		code, _, _ := strings.Cut(rest, `"`)
@@ -90,7 +90,7 @@ func (a answer) code() string {
 	return ""
 }
 
-func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
+func TestTokenAllowsOnlyTheRoutesOfItsScope(t *testing.T) {
 	s := run(t, config(t, "tcp://127.0.0.1:0"))
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
@@ -143,7 +143,7 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 	}
 }
 
-func TestATokenFileThatIsWrongSaysWhere(t *testing.T) {
+func TestInvalidTokenFileErrorNamesTheLine(t *testing.T) {
 	hash := strings.Repeat("0f", 32)
 	for text, reason := range map[string]string{
 		"":                                 "no token",
@@ -167,7 +167,7 @@ func TestATokenFileThatIsWrongSaysWhere(t *testing.T) {
 	require.Equal(t, node.ExitUsage, node.ExitCode(err))
 }
 
-// certificate makes one for a name that signs itself, and its files.
+// certificate creates a self-signed certificate for name, and returns its files and a pool that trusts it.
 func certificate(t *testing.T, name string) (certFile, keyFile string, known *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -214,7 +214,7 @@ func TestOtherMachinesAreServedOverTLS(t *testing.T) {
 	require.Equal(t, node.ExitUsage, node.ExitCode(err))
 }
 
-func TestNobodyWithoutATokenHoldsAConnection(t *testing.T) {
+func TestUnauthenticatedConnectionIsClosedAfterOneResponse(t *testing.T) {
 	cfg := config(t, "tcp://127.0.0.1:0")
 	cfg.Probes = "127.0.0.1:0"
 	s := run(t, cfg)
@@ -233,7 +233,7 @@ func TestNobodyWithoutATokenHoldsAConnection(t *testing.T) {
 	}
 }
 
-func TestATokenLeavesTheMachineOnlyInTLS(t *testing.T) {
+func TestClientSendsTokenToRemoteHostsOnlyOverTLS(t *testing.T) {
 	for addr, safe := range map[string]bool{
 		"unix:x.sock": true, "tcp://127.0.0.1:4748": true, "http://localhost:4748": true, "https://node.example:4748": true,
 		"tcp://192.0.2.1:4748": false, "http://node.example:4748": false,
@@ -256,7 +256,7 @@ func TestATokenLeavesTheMachineOnlyInTLS(t *testing.T) {
 	}
 }
 
-func TestProbesNeedNoTokenAndGetNothingElse(t *testing.T) {
+func TestProbeListenerNeedsNoTokenAndServesOnlyProbes(t *testing.T) {
 	cfg := config(t, "tcp://127.0.0.1:0")
 	cfg.Probes = "127.0.0.1:0"
 	s := run(t, cfg)

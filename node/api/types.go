@@ -147,7 +147,7 @@ type StatusNetwork struct {
 	Protocol    Protocol `json:"protocol"`
 }
 
-// StatusGossip is the part of a Status about gossipsub.
+// StatusGossip is the gossipsub section of a Status.
 type StatusGossip struct {
 	MeshPeers int `json:"mesh_peers"` // sum over topics
 	Topics    int `json:"topics"`
@@ -185,7 +185,7 @@ type TopicStatus struct {
 // Worker reports the activity of the node's own worker.
 type Worker struct {
 	Enabled  bool    `json:"enabled"`
-	Rate     float64 `json:"rate"` // nonces/s scanned here over the last 10 s
+	Rate     float64 `json:"rate"` // nonces/s searched by this node over the last 10 s
 	Running  int     `json:"running"`
 	Done     int     `json:"done"`
 	Canceled int     `json:"canceled"`
@@ -222,7 +222,7 @@ type Peer struct {
 	Since      Time     `json:"since"`
 }
 
-// Member is one owner as the failure detector sees it.
+// Member describes one member, as this node's failure detector sees it.
 type Member struct {
 	ID           string            `json:"id"`
 	Name         string            `json:"name"`
@@ -267,7 +267,7 @@ type MemberStory struct {
 type Transition struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
-	From     string   `json:"from"` // "": first seen
+	From     string   `json:"from"` // empty for a new member
 	To       string   `json:"to"`   // a status, or "forgotten" if it is no longer a member
 	Phi      float64  `json:"phi"`
 	Accusers []string `json:"accusers"`        // for suspect and dead: IDs of the accusing members, at most 8
@@ -347,7 +347,7 @@ type Agreement struct {
 
 // MemberDigest is the digest that another member reports for a topic.
 type MemberDigest struct {
-	Digest string `json:"digest"` // as Digest.Digest
+	Digest string `json:"digest"` // same format as Digest.Digest
 	Owners int    `json:"owners"`
 }
 
@@ -459,7 +459,7 @@ type Found struct {
 // Event kinds, which are also the event names in streams.
 const (
 	EventPut    = "put"    // the key has a new value
-	EventDel    = "del"    // the key is gone
+	EventDel    = "del"    // the key was removed
 	EventLost   = "lost"   // a live value lost a conflict to another owner's value
 	EventSynced = "synced" // the snapshot is complete, changes follow
 	EventGap    = "gap"    // events were missed; in a state stream, a fresh snapshot and synced follow
@@ -482,7 +482,7 @@ type Event struct {
 type Change struct {
 	Value  Value  `json:"value"`         // the current entry; for del, the tombstone
 	Old    *Value `json:"old,omitempty"` // the previous entry; for lost, the losing entry
-	Remote bool   `json:"remote"`        // it came from a peer
+	Remote bool   `json:"remote"`        // the change came from a peer
 	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access, withdrawn or recovered; more causes may be added; absent in a snapshot"`
 	Why    string `json:"why,omitempty" doc:"for lost: a human-readable explanation of what decided the conflict"`
 }

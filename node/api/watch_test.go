@@ -27,7 +27,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// reader takes events of a stream one by one.
+// reader reads the events of a stream one at a time.
 type reader[T any] struct {
 	t    *testing.T
 	next func() (T, error, bool)
@@ -47,7 +47,7 @@ func (r *reader[T]) one() T {
 	return v
 }
 
-// event is a short form of e for comparing: "put k=v".
+// short formats e for comparisons, for example as "put k=v".
 func short(e Event) string {
 	switch e.Kind {
 	case EventPut:
@@ -68,7 +68,7 @@ func set(t *testing.T, c *Client, key, value string) {
 	require.NoError(t, err)
 }
 
-func TestWatchTellsChangesFromNowOn(t *testing.T) {
+func TestWatchReportsOnlyNewChangesByDefault(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "old", "1")
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
@@ -96,7 +96,7 @@ func TestWatchTellsChangesFromNowOn(t *testing.T) {
 	require.True(t, deleted.Value.Deleted)
 }
 
-func TestWatchBeginsWithWhatIsThere(t *testing.T) {
+func TestWatchWithInitialBeginsWithASnapshot(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for _, key := range []string{"app/a", "app/b", "else"} {
 		set(t, s.client, key, "1")
@@ -110,7 +110,7 @@ func TestWatchBeginsWithWhatIsThere(t *testing.T) {
 	require.Equal(t, "put app/c=2", short(events.one()))
 }
 
-func TestWatchResumedGoesOnWhereItWas(t *testing.T) {
+func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	first := read(t, s.client.WatchState(t.Context(), WatchOptions{Initial: true}))
@@ -130,7 +130,7 @@ func TestWatchResumedGoesOnWhereItWas(t *testing.T) {
 	require.Equal(t, "put d=1", short(events.one()))
 }
 
-func TestWatchResumedTooLateTellsTheGapAndStartsAfresh(t *testing.T) {
+func TestWatchResumedTooLateGetsGapAndSnapshot(t *testing.T) {
 	s := serve(t, newFakeNode())
 	var last uint64
 	for i := range fakeMemory + 1 {
@@ -144,7 +144,7 @@ func TestWatchResumedTooLateTellsTheGapAndStartsAfresh(t *testing.T) {
 	require.Equal(t, "put d=1", short(events.one()))
 }
 
-func TestWatchResumedFromAnotherLifeOfTheNode(t *testing.T) {
+func TestWatchResumedAfterNodeRestartGetsGap(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	last := uint64(1000)
@@ -156,8 +156,8 @@ func TestWatchResumedFromAnotherLifeOfTheNode(t *testing.T) {
 	require.Equal(t, Uint64(2), events.one().ID)
 }
 
-// TestBrowserResumesByHeader reads the stream as it is on the wire.
-func TestBrowserResumesByHeader(t *testing.T) {
+// This test reads the raw stream instead of using Client.
+func TestWatchResumesFromLastEventIDHeader(t *testing.T) {
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	set(t, s.client, "a", "x<y")
@@ -185,7 +185,7 @@ func TestStreamAsNDJSON(t *testing.T) {
 	require.JSONEq(t, `{"event":"synced","id":"1","data":{}}`, lines.take(1)[0])
 }
 
-// wire is a stream read line by line.
+// wireLines reads a raw stream line by line.
 type wireLines struct {
 	t       *testing.T
 	header  http.Header
@@ -216,7 +216,7 @@ func (l *wireLines) take(n int) []string {
 	return out
 }
 
-func TestSlowReaderIsToldTheGapAndGetsAFreshSnapshot(t *testing.T) {
+func TestSlowReaderGetsGapAndFreshSnapshot(t *testing.T) {
 	s := serve(t, newFakeNode())
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	require.Equal(t, EventSynced, events.one().Kind)
@@ -271,7 +271,7 @@ func TestErrorOfTheNodeEndsTheStream(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestSlowReaderOfMembersIsToldTheGap(t *testing.T) {
+func TestSlowReaderOfMemberEventsGetsGap(t *testing.T) {
 	n := newFakeNode()
 	s := serve(t, n)
 	lines := s.lines("/v1/events", "Accept", eventStream)
@@ -280,7 +280,7 @@ func TestSlowReaderOfMembersIsToldTheGap(t *testing.T) {
 	require.Equal(t, []string{"event: gap", `data: {"from":"0","to":"0"}`, ""}, lines.take(3))
 }
 
-func TestStreamOfUnknownThingsIsAnOrdinaryError(t *testing.T) {
+func TestWatchOfUnknownTopicOrJobReturnsAnError(t *testing.T) {
 	s := serve(t, newFakeNode())
 	for _, err := range s.client.WithTopic("none").WatchState(t.Context(), WatchOptions{}) {
 		require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
@@ -290,7 +290,7 @@ func TestStreamOfUnknownThingsIsAnOrdinaryError(t *testing.T) {
 	}
 }
 
-func TestStreamEndsWithItsReader(t *testing.T) {
+func TestStreamEndsWhenClientCancels(t *testing.T) {
 	s := serve(t, newFakeNode())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -304,7 +304,7 @@ func TestStreamEndsWithItsReader(t *testing.T) {
 	require.Equal(t, 1, n)
 }
 
-func TestHeadOfAStreamIsJustThat(t *testing.T) {
+func TestHEADRequestForAStreamReturnsOnlyHeaders(t *testing.T) {
 	s := serve(t, newFakeNode())
 	a := s.raw("HEAD", "/v1/watch/state", "")
 	require.Equal(t, http.StatusOK, a.status)
@@ -312,7 +312,7 @@ func TestHeadOfAStreamIsJustThat(t *testing.T) {
 	require.Empty(t, a.body)
 }
 
-func TestStreamEndsWithTheServer(t *testing.T) {
+func TestStreamEndsWhenServerStops(t *testing.T) {
 	s := serve(t, newFakeNode())
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	require.Equal(t, EventSynced, events.one().Kind)
@@ -323,11 +323,11 @@ func TestStreamEndsWithTheServer(t *testing.T) {
 	require.ErrorAs(t, err, &unreachable)
 }
 
-// recorder is an answer in memory, for streams in virtual time.
+// recorder is an in-memory ResponseWriter for streams in virtual time.
 type recorder struct {
 	*httptest.ResponseRecorder
 	mu    sync.Mutex
-	times []time.Time // of each flush
+	times []time.Time // time of each flush
 }
 
 func (r *recorder) SetWriteDeadline(time.Time) error { return nil }
@@ -338,7 +338,7 @@ func (r *recorder) Write(b []byte) (int, error) {
 	return r.ResponseRecorder.Write(b)
 }
 
-// text is what was written so far.
+// text returns what has been written so far.
 func (r *recorder) text() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -351,7 +351,7 @@ func (r *recorder) Flush() {
 	r.times = append(r.times, time.Now())
 }
 
-// inMemory runs a GET of path against a server without a listener until ctx ends.
+// inMemory serves a GET of path without a listener, until ctx is done.
 func inMemory(t *testing.T, ctx context.Context, n Node, path string) (*recorder, <-chan struct{}) {
 	t.Helper()
 	server, err := New(n, config(t, "unix:none"))
@@ -419,7 +419,7 @@ func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
 	})
 }
 
-func TestAJobIsWatchedThatWasSubmittedElsewhereAMomentAgo(t *testing.T) {
+func TestWatchWaitsForJobJustSubmittedOnAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
 		jobs := n.jobs["main"]
@@ -474,7 +474,7 @@ func TestJobWatchSendsTheNewestProgressBeforeAnError(t *testing.T) {
 	})
 }
 
-func TestReadEventsFollowsTheStandard(t *testing.T) {
+func TestReadEventsFollowsTheSSEStandard(t *testing.T) {
 	text := ": comment\n\nevent: a\ndata: 1\ndata:2\nid: 7\n\ndata: x\n\nid: 8\n\nevent:b\nretry: 5\nfoo: bar\ndata:  y\n\ndata: cut off"
 	var got []string
 	for e, err := range apiclient.ReadEvents(strings.NewReader(text)) {

@@ -61,7 +61,7 @@ func TestStateHandlerKeepsEveryKeyOfALargeBatch(t *testing.T) {
 	require.Zero(t, s.Statuses()[0].Dropped+s.Statuses()[0].Gaps)
 }
 
-func TestLostStoreRunsNoDeletions(t *testing.T) {
+func TestLostStoreTriggersNoDeleteHandlers(t *testing.T) {
 	n, h := start(t, nil), script("state:", recordChange)
 	h.From = []string{"*"}
 	n.set("a", "1")

@@ -238,7 +238,7 @@ func TestPeerThatIsNotAllowedRunsNothing(t *testing.T) {
 	n.awaitLines("log", "event", "key", "query", "own")
 }
 
-func TestProgramThatHangsOrFailsIsPassed(t *testing.T) {
+func TestHandlerContinuesAfterProgramHangsOrFails(t *testing.T) {
 	t.Parallel()
 	// Only the programs that never end have a short timeout, so a slow machine cannot fail the others.
 	hang, flood := script("broadcast:hang", `sleep 600 & wait`), script("broadcast:flood", `exec yes`)
@@ -309,7 +309,7 @@ func TestStateHandlerSeesChangesButNotTheSnapshot(t *testing.T) {
 	n.awaitLines("log", "put a 1", "del a ")
 }
 
-func TestMemberHandlerSeesAJoinAndAnEnd(t *testing.T) {
+func TestMemberHandlerSeesAJoinAndADeparture(t *testing.T) {
 	n := start(t, nil, script("member:*", `echo "$P2PNODE_NAME $P2PNODE_FROM $(cat)" >>log`))
 	other := start(t, n)
 	id := other.Info().ID.String()

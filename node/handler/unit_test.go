@@ -74,7 +74,7 @@ func TestBacklogKeepsTheLatestChangeOfEachKey(t *testing.T) {
 	require.Equal(t, []string{"a=0", "b=2", "failed=0", "held="}, got)
 }
 
-func TestJournalIsCompactedAndSurvivesACutLine(t *testing.T) {
+func TestJournalIsCompactedAndSurvivesATruncatedLine(t *testing.T) {
 	h := &handler{o: Options{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
 	j, found := h.loadJournal()
 	require.False(t, found)
@@ -92,7 +92,7 @@ func TestJournalIsCompactedAndSurvivesACutLine(t *testing.T) {
 	require.Equal(t, j.records, loaded.records)
 }
 
-func TestSlowClockHidesNothingOnceItsMembersStateHasArrived(t *testing.T) {
+func TestOldTimestampsAreNotSkippedOnceTheMembersStateHasArrived(t *testing.T) {
 	now := time.Now()
 	slow, later := now.Add(-time.Hour), now.Add(time.Second)
 	n := &newcomer{created: now, complete: map[peer.ID]time.Time{"known": now}}

@@ -23,7 +23,7 @@ func check[T any](t *testing.T, parse func(string) (T, error), good map[string]T
 	}
 }
 
-func TestInt(t *testing.T) {
+func TestIntegerParsing(t *testing.T) {
 	check(t, Int[uint64], map[string]uint64{
 		"0": 0, "010": 10, "+7": 7, " 7\r\n": 7, "1_000": 1000, "4 294 967 296": 1 << 32, "1\u00a0000": 1000, "64.0": 64,
 		"1e9": 1e9, "1.5E6": 1.5e6, "1e19": 1e19, "0xffff": 0xffff, "0XFF_FF": 0xffff, "0x1e3": 0x1e3, "0b101": 5, "0o17": 15,
@@ -39,7 +39,7 @@ func TestInt(t *testing.T) {
 	check(t, Int[int64], nil, map[string]string{"2^63": "too large"})
 }
 
-func TestFloat(t *testing.T) {
+func TestFloatParsing(t *testing.T) {
 	check(t, Float, map[string]float64{"8": 8, " -0.75": -0.75, "1_000.5": 1000.5, "1.234": 1.234, "1.5k": 1500, "2^10": 1024, "0xff": 255},
 		map[string]string{"": "must be a number", "0,75": "comma", "500m": "must be a number", "1e999": "too large"})
 }
@@ -50,7 +50,7 @@ func TestSize(t *testing.T) {
 	}, map[string]string{"": "must be a size", "64 megs": "must be a size", "1,5GiB": "comma", "1.5": "whole number", "-1MiB": "negative"})
 }
 
-func TestDuration(t *testing.T) {
+func TestDurationParsing(t *testing.T) {
 	const day = 24 * time.Hour
 	check(t, Duration, map[string]time.Duration{
 		"0": 0, "500ms": 500 * time.Millisecond, "1h30m": 90 * time.Minute, "1h 30m": 90 * time.Minute, "90 minutes": 90 * time.Minute,
@@ -61,7 +61,7 @@ func TestDuration(t *testing.T) {
 	})
 }
 
-func TestBoolAndLevel(t *testing.T) {
+func TestBoolAndLogLevelParsing(t *testing.T) {
 	check(t, Bool, map[string]bool{"true": true, "YES": true, "On": true, "1": true, "T": true, "False": false, "no\r": false, "OFF": false},
 		map[string]string{"": "true or false", "maybe": "true or false"})
 	for text, want := range map[string]string{"DEBUG": "debug", " Warning": "warn", "ERR": "error", "Loud": "loud"} {
@@ -69,7 +69,7 @@ func TestBoolAndLevel(t *testing.T) {
 	}
 }
 
-func TestList(t *testing.T) {
+func TestListParsing(t *testing.T) {
 	for _, text := range []string{"a,b,c", "a b\tc", "a\r\nb\r\nc\r\n", " a, b,,c, ", `["a", "b", "c"]`} {
 		require.Equal(t, []string{"a", "b", "c"}, List(text), text)
 	}

@@ -29,7 +29,7 @@ func TestMappingIsSeenByPeersAtDifferentAddresses(t *testing.T) {
 	require.Empty(t, ObservedMapping([]Dial{seen("1", "7", 0), seen("1", "8", 0)}), "by one machine")
 }
 
-func TestNobodyHasANodeSearchItsOwnNetwork(t *testing.T) {
+func TestDialbackCannotBeUsedToScanPrivateAddresses(t *testing.T) {
 	parse := func(all ...string) []multiaddr.Multiaddr { return addrs.MustParse(all) }
 	const public, own, neighbour, loopback = "/ip4/11.0.0.1/tcp/1", "/ip4/192.168.1.2/tcp/1", "/ip4/192.168.1.3/tcp/22", "/ip4/127.0.0.1/tcp/22"
 	const relayed = "/ip4/192.168.1.3/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"
@@ -40,7 +40,7 @@ func TestNobodyHasANodeSearchItsOwnNetwork(t *testing.T) {
 	require.Equal(t, parse(public, loopback), safe(told, multiaddr.StringCast("/ip4/127.0.0.1/tcp/5")))
 }
 
-func TestDialbacksAreFewForEachPeerAndInAll(t *testing.T) {
+func TestDialbacksAreLimitedPerPeerAndInTotal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d limiter
 		end, ok := d.begin("a")
@@ -64,7 +64,7 @@ func TestDialbacksAreFewForEachPeerAndInAll(t *testing.T) {
 	})
 }
 
-func TestABusyPeerSaysSoAndDoesNotDial(t *testing.T) {
+func TestBusyResponderReportsBusyAndDoesNotDial(t *testing.T) {
 	service := func() *Service {
 		h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 		require.NoError(t, err)

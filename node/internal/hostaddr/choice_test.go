@@ -48,7 +48,7 @@ func ips(text string) (all []netip.Addr) {
 	return all
 }
 
-func TestChoiceFollowsTheEvidence(t *testing.T) {
+func TestAddressChoiceFollowsSettingAndConnectedMembers(t *testing.T) {
 	const lan, floating = "192.168.56.10 fd00::10", untidy + " eth1=192.168.56.2/24 eth1=fd00::2/64"
 	for name, c := range map[string]struct{ machine, setting, members, want string }{
 		"alone":                 {untidy, "", "", "10.0.2.15"},

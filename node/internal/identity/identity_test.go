@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-func TestOnlyAnIdentityThatStoppedWritingFails(t *testing.T) {
+func TestIdentityCheckFailsOnlyIfTheNodeStoppedWriting(t *testing.T) {
 	require.Equal(t, feature.CheckOK, identityCheck(replica.Identity{}).Status)
 	require.Equal(t, feature.CheckOK, identityCheck(replica.Identity{Withdrawn: 3}).Status, "that is over")
 	require.Equal(t, feature.CheckWarn, identityCheck(replica.Identity{Moved: true}).Status)
@@ -18,7 +18,7 @@ func TestOnlyAnIdentityThatStoppedWritingFails(t *testing.T) {
 	require.Contains(t, stopped.Detail, "has stopped writing")
 }
 
-func TestTroubleWithTheOwnKeyIsAProblemOfTheStatus(t *testing.T) {
+func TestIdentityConflictIsReportedInStatus(t *testing.T) {
 	require.Empty(t, identityProblems(replica.Identity{}))
 	stopped := identityProblems(replica.Identity{Moved: true, Stopped: true, Withdrawn: 3})
 	require.Len(t, stopped, 2)

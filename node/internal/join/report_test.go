@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-func TestNoSyncFailsOnlyWhereABootstrapPeerIsWanted(t *testing.T) {
+func TestMissingSyncFailsTheCheckOnlyIfBootstrapPeersAreConfigured(t *testing.T) {
 	for name, c := range map[string]struct {
 		synced bool
 		state  bootstrap.State
@@ -31,7 +31,7 @@ func TestNoSyncFailsOnlyWhereABootstrapPeerIsWanted(t *testing.T) {
 		syncCheck(false, bootstrap.State{Wanted: 2, Connected: 1}, 7).Detail)
 }
 
-func TestBootstrapFailsOnceADialWasInVainAndNoneIsConnected(t *testing.T) {
+func TestBootstrapCheckFailsAfterAFailedDialWithNoPeerConnected(t *testing.T) {
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
 	const id = "/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C"
 	inVain := map[string]string{
@@ -51,7 +51,7 @@ func TestBootstrapFailsOnceADialWasInVainAndNoneIsConnected(t *testing.T) {
 	}, BootstrapCheck(bootstrap.State{Wanted: 2, Failures: inVain, Alone: now.Add(-200 * time.Second)}, now))
 }
 
-func TestWhoIsNotAdmittedIsNotToldThatItsBootstrapPeersAreSilent(t *testing.T) {
+func TestUnadmittedNodeDoesNotReportBootstrapPeersAsUnreachable(t *testing.T) {
 	for _, c := range []struct {
 		list   replica.AccessList
 		detail string

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-func TestTheClockCheckWarnsFromTheLimitOn(t *testing.T) {
+func TestClockCheckWarnsOnceSkewReachesTheLimit(t *testing.T) {
 	members := []replica.Member{{Status: "alive", Clock: -time.Minute, ClockKnown: true}}
 	require.Equal(t, feature.Check{Name: "clock", Status: feature.CheckOK, Detail: "+60.0 s from the members' median (limit 61 s)"}, clockCheck(members, 61*time.Second))
 	over := clockCheck(members, time.Minute)
@@ -45,7 +45,7 @@ func TestMembershipWarnsBelowThreeQuartersAndFailsBelowThreeFifths(t *testing.T)
 	require.Equal(t, "7 of 13 alive, 1 suspect, 5 dead", membershipCheck(Counts{Alive: 7, Suspect: 1, Dead: 5}, false).Detail)
 }
 
-func TestASuspectIsAProblemThatNamesItsAccusers(t *testing.T) {
+func TestSuspectMemberIsReportedWithItsAccusers(t *testing.T) {
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
 	ids := make([]peer.ID, 14)
 	members := make([]replica.Member, 14)
@@ -131,7 +131,7 @@ func TestTheOwnClockIsComparedWithTheMedianOfTheOthers(t *testing.T) {
 	}
 }
 
-func TestVanishedVisitorsOnlyWarnInAnUntrustedNetwork(t *testing.T) {
+func TestVanishedMembersCauseOnlyAWarningInAnUntrustedNetwork(t *testing.T) {
 	for _, counts := range []Counts{{Alive: 2, Dead: 2}, {Alive: 20, Suspect: 30, Dead: 1000}, {Alive: 1, Dead: 1}} {
 		require.Equal(t, feature.CheckWarn, membershipCheck(counts, true).Status, "%+v", counts)
 		require.Equal(t, feature.CheckFail, membershipCheck(counts, false).Status, "%+v", counts)

@@ -19,7 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// toldConn is a connection of which only this is known.
+// toldConn is a fake connection with only a remote address and statistics.
 type toldConn struct {
 	network.Conn
 	addr string
@@ -35,7 +35,7 @@ func TestOneOfTwoRelayedConnectionsIsKept(t *testing.T) {
 		return toldConn{addr: addr, stat: network.ConnStats{Stats: network.Stats{Direction: dir, Limited: limited}}}
 	}
 	out, in := conn(relay, network.DirOutbound, false), conn(relay, network.DirInbound, false)
-	// What is outbound to one is inbound to the other: both drop what high dialled.
+	// Both ends must drop the same connection: the one that high dialled.
 	require.Equal(t, []network.Conn{in}, redundantRelayed(low, high, []network.Conn{out, in}))
 	require.Equal(t, []network.Conn{out}, redundantRelayed(high, low, []network.Conn{out, in}))
 
@@ -45,7 +45,7 @@ func TestOneOfTwoRelayedConnectionsIsKept(t *testing.T) {
 	require.Empty(t, redundantRelayed(low, high, []network.Conn{conn(relay, network.DirOutbound, true), in}), "the other one is without a limit")
 }
 
-func TestWhoIsStillRelayedIsPunchedAgainAndAgainMoreSeldom(t *testing.T) {
+func TestHolePunchIsRetriedWithBackoffWhilePeerIsRelayed(t *testing.T) {
 	began := time.Now()
 	conn := func(addr string, dir network.Direction) network.Conn {
 		return toldConn{addr: addr, stat: network.ConnStats{Stats: network.Stats{Direction: dir, Opened: began}}}
@@ -63,7 +63,7 @@ func TestWhoIsStillRelayedIsPunchedAgainAndAgainMoreSeldom(t *testing.T) {
 	require.Equal(t, []int{1, 2, 4, 8, 16, 32}, tries)
 }
 
-// punchSilent has a host punch a peer that is behind a relay, takes the stream for it, and says nothing.
+// punchSilent starts a hole punch to a relayed peer that accepts the stream and never responds.
 func punchSilent(t *testing.T) (p *holePuncher, silent host.Host) {
 	t.Helper()
 	made := func(options ...libp2p.Option) host.Host {
@@ -89,7 +89,7 @@ func punchSilent(t *testing.T) (p *holePuncher, silent host.Host) {
 	return p, silent
 }
 
-func TestAPeerThatMovesAllTheTimeIsPunchedOnceAtATime(t *testing.T) {
+func TestFrequentAddressChangesStartOneHolePunchAtATime(t *testing.T) {
 	p, silent := punchSilent(t)
 	before := runtime.NumGoroutine()
 	for range 1000 {
@@ -100,7 +100,7 @@ func TestAPeerThatMovesAllTheTimeIsPunchedOnceAtATime(t *testing.T) {
 	p.close()
 }
 
-func TestNobodyWhoSaysNothingKeepsPunchingFromItsEnd(t *testing.T) {
+func TestSilentPeerDoesNotDelayClosingTheHolePuncher(t *testing.T) {
 	p, _ := punchSilent(t)
 	began := time.Now()
 	p.close()

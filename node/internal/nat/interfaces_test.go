@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// A machine whose addresses change, and a host that finds out a minute later.
+// The machine's addresses change, and the libp2p host notices only a minute later.
 func TestAddressesFollowTheInterfaces(t *testing.T) {
 	var machine []string
 	fails := false

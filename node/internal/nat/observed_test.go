@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// connOf is a connection of which only the ends are known.
+// connOf is a fake connection with only its addresses and direction.
 type connOf struct {
 	network.Conn
 	remote    string
@@ -25,7 +25,7 @@ func (c connOf) Stat() network.ConnStats {
 	return network.ConnStats{Stats: network.Stats{Direction: c.direction}}
 }
 
-func TestHowARouterMapsIsKnownFromTwoHostsThatThisOneDialled(t *testing.T) {
+func TestNATMappingIsInferredFromTwoOutboundConnections(t *testing.T) {
 	const out, in = network.DirOutbound, network.DirInbound
 	type seen struct {
 		at, by string
@@ -75,7 +75,7 @@ func TestHowARouterMapsIsKnownFromTwoHostsThatThisOneDialled(t *testing.T) {
 	}
 }
 
-func TestOldSightingsAreForgotten(t *testing.T) {
+func TestOldObservedAddressesExpire(t *testing.T) {
 	at := time.Unix(1_800_000_000, 0)
 	var s observations
 	s.add(multiaddr.StringCast("/ip4/11.0.0.9/tcp/1"), connOf{remote: "/ip4/11.0.0.1/tcp/1"}, at)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// search is one for a router.
+// search is a fake NATManager that represents one search for a gateway.
 type search struct {
 	basichost.NATManager
 	found, closed bool
@@ -18,7 +18,7 @@ type search struct {
 func (l *search) HasDiscoveredNAT() bool { return l.found }
 func (l *search) Close() error           { l.closed = true; return nil }
 
-func TestARouterIsLookedForUntilItIsFound(t *testing.T) {
+func TestGatewaySearchIsRepeatedUntilItSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var searches []*search
 		r := newPortMapper(func() basichost.NATManager {

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// addressed is a host of which only the addresses are known, and what others could dial of them.
+// addressed is a fake host with a list of addresses, and those confirmed as reachable or unreachable.
 type addressed struct {
 	confirmingHost
 	all, reachable, unreachable []string
@@ -25,7 +25,7 @@ func (h addressed) ConfirmedAddrs() (reachable, unreachable, unknown []multiaddr
 	return addrs.MustParse(h.reachable), addrs.MustParse(h.unreachable), nil
 }
 
-func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
+func TestReachabilityIsDerivedFromDialBacksAndObservedAddresses(t *testing.T) {
 	const (
 		public  = network.ReachabilityPublic
 		private = network.ReachabilityPrivate
@@ -36,7 +36,7 @@ func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		host addressed
-		seen string // where others see it, with spaces between them
+		seen string // observed addresses, separated by spaces
 		set  func(*Config)
 		want network.Reachability
 	}{
@@ -69,7 +69,7 @@ func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
 			}
 			require.Equal(t, c.want, r.classify())
 
-			// Others are told of the router's address only when somebody has reached it.
+			// The gateway's address is advertised only once a peer has reached it.
 			require.Equal(t, len(c.host.reachable) == 0 || c.host.reachable[0] != router, r.Unconfirmed(multiaddr.StringCast(router)))
 			require.False(t, r.Unconfirmed(multiaddr.StringCast(own)))
 		})

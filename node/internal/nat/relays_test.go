@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-func TestPlanRequests(t *testing.T) {
+func TestPlanChoosesWhichRelaysToAskForReservations(t *testing.T) {
 	now := time.Now()
 	relay := func(id peer.ID, kind relayKind) Relay { return Relay{AddrInfo: peer.AddrInfo{ID: id}, kind: kind} }
 	held := func(r Relay) Relay { r.due = now.Add(time.Second); return r }

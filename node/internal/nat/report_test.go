@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-func TestStatusWarnsOfANodeThatNobodyReaches(t *testing.T) {
+func TestStatusWarnsIfNodeIsUnreachable(t *testing.T) {
 	place := map[peer.ID][]multiaddr.Multiaddr{"R": nil}
 	require.Empty(t, reachProblems(Reachability{}, time.Hour), "not known")
 	require.Empty(t, reachProblems(Reachability{Status: Private, Relays: place}, time.Hour))
@@ -21,7 +21,7 @@ func TestStatusWarnsOfANodeThatNobodyReaches(t *testing.T) {
 	require.Equal(t, "p2pnode netcheck", warned[0].Hint)
 }
 
-func TestReachabilityIsOneOfThree(t *testing.T) {
+func TestReachabilityMetricSetsExactlyOneStatus(t *testing.T) {
 	for status, want := range map[string]string{Public: "public", Private: "private", "": "unknown"} {
 		var m feature.Metrics
 		reachabilityMetrics(&m, Reachability{Status: status})

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNetworkFilterKnowsOtherNetworksAndLeavesOtherAppsAlone(t *testing.T) {
+func TestNetworkFilterDetectsOtherNetworksAndIgnoresOtherApps(t *testing.T) {
 	s := &NetworkFilter{network: "lab"}
 	for name, c := range map[string]struct {
 		protocols []string

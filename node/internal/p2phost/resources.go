@@ -96,7 +96,7 @@ func NewResourceManager(
 		limits.PeerDefault.Memory = allowedPeerMemory
 		limits.Protocol[a.Protocol], limits.ProtocolPeer[a.Protocol] = streams(streamsPerPeer*inbound/2), streams(allowedStreams)
 	}
-	stats, err := rcmgr.NewStatsTraceReporter() // libp2p's own metrics
+	stats, err := rcmgr.NewStatsTraceReporter() // exports libp2p's own resource metrics
 	if err != nil {
 		return nil, fmt.Errorf("resource manager: %w", err)
 	}

@@ -42,7 +42,7 @@ func TestConnectionsBeyondTheLimitAreRefusedAndCounted(t *testing.T) {
 		refused.Services.Load()+refused.Memory.Load())
 }
 
-func TestOneNetworkDoesNotFillANode(t *testing.T) {
+func TestOneSubnetCannotTakeAllConnectionSlots(t *testing.T) {
 	const maxPeers = 60
 	for _, test := range []struct {
 		name, from string
@@ -62,7 +62,7 @@ func TestOneNetworkDoesNotFillANode(t *testing.T) {
 				require.NoError(t, err)
 				defer m.Close()
 				open := func(from string) error {
-					time.Sleep(time.Second / newRate) // the rate is limited, too
+					time.Sleep(time.Second / newRate) // stay below the connection rate limit
 					c, err := m.OpenConnection(network.DirInbound, false, multiaddr.StringCast(from))
 					if err == nil {
 						t.Cleanup(c.Done)
@@ -85,7 +85,7 @@ func TestOneNetworkDoesNotFillANode(t *testing.T) {
 	}
 }
 
-func TestASiteThatComesAndGoesIsSlowedDown(t *testing.T) {
+func TestSubnetThatKeepsReconnectingIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxPeers = 60
 		m, err := NewResourceManager(maxPeers, new(Refusals), Readers{})
@@ -107,7 +107,7 @@ func TestASiteThatComesAndGoesIsSlowedDown(t *testing.T) {
 	})
 }
 
-func TestARelayHasRoomForAllNeighboursOfItsMembers(t *testing.T) {
+func TestRelayLimitsAllowAllNeighboursOfItsMembers(t *testing.T) {
 	const maxPeers = 64
 	m, err := NewResourceManager(maxPeers, new(Refusals), Readers{})
 	require.NoError(t, err)

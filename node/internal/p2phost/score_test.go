@@ -16,7 +16,7 @@ import (
 
 const scoredTopic = "scored"
 
-// gossiper is a host with a pubsub of its own, on scoredTopic.
+// gossiper is a host with its own pubsub, subscribed to scoredTopic.
 type gossiper struct {
 	host  host.Host
 	topic *pubsub.Topic
@@ -31,7 +31,7 @@ func startGossiper(t *testing.T, options ...pubsub.Option) *gossiper {
 	ps, err := pubsub.NewGossipSub(t.Context(), h, append(options, pubsub.WithFloodPublish(true))...)
 	require.NoError(t, err)
 	g := &gossiper{host: h}
-	if len(options) > 0 { // the others check nothing
+	if len(options) > 0 { // only the node under test validates messages
 		require.NoError(t, ps.RegisterTopicValidator(scoredTopic, func(_ context.Context, _ peer.ID, m *pubsub.Message) bool {
 			return string(m.GetData()) != "forged"
 		}))
@@ -60,7 +60,7 @@ func (g *gossiper) hears(t *testing.T, want string) {
 	require.Equal(t, want, string(m.GetData()))
 }
 
-func TestWhoPassesOnForgedMessagesIsNotListenedTo(t *testing.T) {
+func TestPeerThatForwardsForgedMessagesIsIgnored(t *testing.T) {
 	var ignores atomic.Int64
 	honest, forger, beatForger := startGossiper(t), startGossiper(t), startGossiper(t)
 	byBeats := map[peer.ID]float64{beatForger.host.ID(): ignored - 1}

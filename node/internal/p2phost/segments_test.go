@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheFirstPeerOfASegmentTakesNoMoreMemoryThanTheNext(t *testing.T) {
+func TestPreallocatedSegmentsNeedNoExtraAllocationForFirstPeer(t *testing.T) {
 	connections, err := connmgr.NewConnManager(1, 2)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, connections.Close()) })
@@ -20,7 +20,7 @@ func TestTheFirstPeerOfASegmentTakesNoMoreMemoryThanTheNext(t *testing.T) {
 
 	visits := func(prefix string) float64 {
 		last := 0
-		return testing.AllocsPerRun(segments-1, func() { // and once before it counts
+		return testing.AllocsPerRun(segments-1, func() { // AllocsPerRun adds one warm-up run
 			p := peer.ID(prefix + string([]byte{byte(last)}))
 			last++
 			require.NoError(t, known.SetProtocols(p, "/a"))

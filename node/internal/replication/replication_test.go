@@ -20,7 +20,7 @@ func statuses(checks []feature.Check) map[string]string {
 	return all
 }
 
-func TestLackOfRoomIsAProblemThatNamesTheSetting(t *testing.T) {
+func TestExceededMemoryBudgetIsReportedWithItsSetting(t *testing.T) {
 	var ids []peer.ID
 	for i := range 7 {
 		ids = append(ids, replica.PeerOf([32]byte{byte(i + 1)}))

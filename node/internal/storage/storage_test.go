@@ -28,7 +28,7 @@ func TestAFullDiskFailsTheStorageCheck(t *testing.T) {
 	require.Equal(t, feature.CheckFail, DiskCheck(dir, nil).Status)
 }
 
-func TestADiskThatTakesNoWritesIsAProblemOfTheStatus(t *testing.T) {
+func TestUnwritableDiskIsReportedInStatus(t *testing.T) {
 	require.Empty(t, storageProblems("/d", replica.Storage{}))
 	require.Empty(t, storageProblems("/d", replica.Storage{Fault: store.ErrClosed}), "the node stops")
 	for fault, code := range map[error]string{syscall.ENOSPC: "disk-full", syscall.EROFS: "store-unreadable"} {

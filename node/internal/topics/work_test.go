@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-func TestASuspectKeepsItsWorkUntilItIsDead(t *testing.T) {
+func TestSuspectWorkerKeepsItsWorkUntilItIsDead(t *testing.T) {
 	var members []replica.Member
 	var ids []nonce.Worker
 	for i, status := range []string{"alive", "suspect", "dead", "left", ""} {

@@ -26,7 +26,7 @@ func problems(n *node) map[string]string {
 	return all
 }
 
-func TestFoundingWaitsForEveryVoterAndSaysWhatIsMissing(t *testing.T) {
+func TestFoundingWaitsForEveryVoterAndReportsWhatIsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := prepare(t, 3, 3)
 		n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -109,7 +109,7 @@ func TestOneSurvivingStorePreventsASecondGroup(t *testing.T) {
 	}
 }
 
-func TestFounderWaitsWhileAGroupCallsWhoseRecordsAreLate(t *testing.T) {
+func TestFounderWaitsWhileContactedByAGroupItHasNoRecordOf(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := prepare(t, 2, 1)
 		n := c.Nodes[0]

@@ -129,7 +129,7 @@ func TestTheFailureDetectorStartsTheElectionButAnAccusationAloneDoesNot(t *testi
 	})
 }
 
-func TestALeaderThatStopsInOrderHandsOver(t *testing.T) {
+func TestLeaderThatStopsGracefullyTransfersLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, 3, 3)
 		old, begin := c.leader(), time.Now()
