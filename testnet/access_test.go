@@ -17,13 +17,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// closed is a network with authorities of real processes, the first of which is one.
+// closed is a private network of real processes, whose first node is an authority.
 type closed struct {
 	*replicas
 	t        *testing.T
 	clients  []*api.Client
 	children []*child
-	listen   func(planned) []string // flags
+	listen   func(planned) []string // returns a node's listen flags
 }
 
 func newClosed(t *testing.T, n int, listen func(planned) []string) *closed {
@@ -50,7 +50,7 @@ func newClosed(t *testing.T, n int, listen func(planned) []string) *closed {
 	return c
 }
 
-// run starts a node in whose configuration another one is the authority.
+// run starts node i, configured with the node at index authority as its authority.
 func (c *closed) run(i, authority int) {
 	c.t.Helper()
 	p := c.p.Nodes[i]
@@ -81,7 +81,7 @@ func (c *closed) change(i int, change api.AccessChange) {
 	require.True(c.t, done.Changed)
 }
 
-// eventually asks until all is as wanted, and says how long that took.
+// eventually polls until wanted returns true, and returns how long that took.
 func (c *closed) eventually(limit time.Duration, what string, wanted func(ctx context.Context) bool) time.Duration {
 	c.t.Helper()
 	began := time.Now()
@@ -89,7 +89,7 @@ func (c *closed) eventually(limit time.Duration, what string, wanted func(ctx co
 	return time.Since(began)
 }
 
-// agree waits until these nodes, and no others, are members to each other and hold the same.
+// agree waits until these nodes see exactly each other as members and have the same state.
 func (c *closed) agree(clients ...*api.Client) {
 	c.t.Helper()
 	c.eventually(time.Minute, "they agree", func(ctx context.Context) bool {
@@ -108,7 +108,7 @@ func (c *closed) agree(clients ...*api.Client) {
 	})
 }
 
-// cutOff says whether no node but i has a connection to it or knows it.
+// cutOff reports whether no other node is connected to node i or lists it as a member.
 func (c *closed) cutOff(ctx context.Context, i int) bool {
 	id := c.p.Nodes[i].ID
 	for j, client := range c.clients {
@@ -163,7 +163,7 @@ func TestAuthorityIsReplacedUnderLoadWithoutLosingAnUpdate(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var writing sync.WaitGroup
-	written := make([]int, len(c.clients)) // by each node: confirmed, so never to be lost
+	written := make([]int, len(c.clients)) // acknowledged writes per node, which must never be lost
 	for i := 1; i < len(c.clients); i++ {
 		writing.Go(func() {
 			tick := time.NewTicker(20 * time.Millisecond)
@@ -186,7 +186,8 @@ func TestAuthorityIsReplacedUnderLoadWithoutLosingAnUpdate(t *testing.T) {
 		return err == nil && slices.Equal(s.Network.Trust, want)
 	})
 	c.change(1, api.AccessChange{Do: "revoke", Peer: c.p.Nodes[0].ID})
-	// Within seconds, as above: but each look asks ten nodes two things each, while nine of them write to one disk.
+	// This takes seconds, but allow more: each poll makes two requests to ten nodes, while nine of them write to one
+	// disk.
 	c.eventually(time.Minute, "the old authority is cut off", func(ctx context.Context) bool { return c.cutOff(ctx, 0) })
 	stop()
 	writing.Wait()

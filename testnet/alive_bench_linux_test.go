@@ -14,14 +14,14 @@ import (
 
 const aliveNodes = 32
 
-// healthy is how long a node that was slow at its start, or silent itself, is more patient with others than it need be: its ill
-// health wanes in three steps of 10 s.
+// healthy is how long a node's failure detection stays slowed after a slow start or its own silence: its local health
+// score recovers in three steps of 10 s.
 const healthy = 30 * time.Second
 
-// victim is another node in each round; the first one, through which all joined, is none.
+// victim returns a different node for each round. It never returns the first node, through which all others joined.
 func victim(round int) string { return fmt.Sprintf("n%d", 2+round%(aliveNodes-1)) }
 
-// BenchmarkCrash is the time from kill -9 of a process on loopback until each of the others sees it dead.
+// BenchmarkCrash measures the time from kill -9 of a process on loopback until each other node declares it dead.
 func BenchmarkCrash(b *testing.B) {
 	o := real(b)
 	o.Deadline = 3 * time.Minute
@@ -39,8 +39,8 @@ func BenchmarkCrash(b *testing.B) {
 	report(b, "dead", dead)
 }
 
-// BenchmarkSilence is the time from when the network drops all packets from and to a host until each of the others suspects it,
-// and until each sees it dead.
+// BenchmarkSilence measures the time from dropping all packets of a host until each other node suspects it, and until
+// each declares it dead.
 func BenchmarkSilence(b *testing.B) {
 	n := upLAN(b, aliveNodes)
 	var suspect, dead []time.Duration
@@ -60,8 +60,8 @@ func BenchmarkSilence(b *testing.B) {
 	report(b, "dead", dead)
 }
 
-// BenchmarkFreeze is for how many a process is dead that does not run for some seconds, and after which time it is alive to each
-// of the others when it runs again. It counts those that it suspects itself then.
+// BenchmarkFreeze stops a process for some seconds. It measures how many nodes declare it dead, how soon each sees it
+// alive after it resumes, and how many members it then suspects itself.
 func BenchmarkFreeze(b *testing.B) {
 	for _, d := range []time.Duration{4 * time.Second, 10 * time.Second} {
 		b.Run(d.String(), func(b *testing.B) {

@@ -10,12 +10,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// Who is alive, as real processes on loopback see it. Times are logged, not asserted: benchmarks measure them.
+// These tests check failure detection with real processes on loopback. Times are logged, not asserted; the benchmarks
+// measure them.
 
-// soon is long enough for what takes seconds, on a machine that is busy with all other tests.
+// soon is the deadline for things that take seconds, on a machine that is busy with all the other tests.
 const soon = time.Minute
 
-func TestKilledProcessIsDeadToAllAndNobodyElseIs(t *testing.T) {
+func TestAllNodesDeclareOnlyTheKilledProcessDead(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	o.Deadline = 3 * time.Minute
@@ -31,7 +32,8 @@ func TestKilledProcessIsDeadToAllAndNobodyElseIs(t *testing.T) {
 	}
 }
 
-// wakes returns what observers tell of a member when it has been heard after then, and is alive.
+// wakes waits until every observer has heard from member after woke and sees it alive, and returns their status
+// histories.
 func (n testNet) wakes(observers []string, member string, woke time.Time) stories {
 	n.t.Helper()
 	return n.everywhere(n.within(soon), observers, member, "alive and heard", func(m api.MemberStory) bool {
@@ -71,15 +73,15 @@ func TestFrozenProcessAccusesNobodyWhenItWakes(t *testing.T) {
 	accusesNobody(froze)
 }
 
-// A node that was silent for too long, and then says that it leaves, has left.
-func TestWhoLeavesAfterItsDeathHasLeft(t *testing.T) {
+// A node that was declared dead and then announces its departure ends up as left.
+func TestNodeDeclaredDeadThatThenLeavesIsSeenAsLeft(t *testing.T) {
 	t.Parallel()
 	n := up(t, 5)
 	others := n.names("n3")
 	before := n.generation("n1", "n3")
 	froze := n.signal("n3", syscall.SIGSTOP)
 	n.everywhere(n.within(soon), others, "n3", "dead", is("dead"))
-	n.signal("n3", syscall.SIGTERM) // it is told when it wakes
+	n.signal("n3", syscall.SIGTERM) // delivered when it resumes
 	woke := n.signal("n3", syscall.SIGCONT)
 	seen := n.everywhere(n.within(soon), others, "n3", "left", is("left"))
 	n.measured("left", seen.delays("left", woke))

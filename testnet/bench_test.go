@@ -21,7 +21,7 @@ import (
 
 // These benchmarks are of whole processes. docs/figures.md says how to run them.
 
-// BenchmarkUp is the time from `testnet up` until all nodes hold the same state.
+// BenchmarkUp measures the time from `testnet up` until all nodes have the same state.
 func BenchmarkUp(b *testing.B) {
 	for _, n := range []int{5, 20} {
 		b.Run(strconv.Itoa(n), func(b *testing.B) {
@@ -39,7 +39,8 @@ func BenchmarkUp(b *testing.B) {
 	}
 }
 
-// BenchmarkChangeVisible is the time from a set on n1, over its API, until watchers on all of five nodes were told of it.
+// BenchmarkChangeVisible measures the time from a write through n1's API until watchers on all five nodes have received
+// it.
 func BenchmarkChangeVisible(b *testing.B) {
 	const nodes = 5
 	tn := up(b, nodes)
@@ -72,7 +73,7 @@ func BenchmarkChangeVisible(b *testing.B) {
 	reportMedian(b, took)
 }
 
-// follow sends the value of every change that a node tells of.
+// follow watches a node, and sends the value of every change to arrived.
 func follow(ctx context.Context, c *api.Client, synced chan<- struct{}, arrived chan<- string) {
 	for e, err := range c.WatchState(ctx, api.WatchOptions{Initial: true}) {
 		switch {
@@ -86,7 +87,7 @@ func follow(ctx context.Context, c *api.Client, synced chan<- struct{}, arrived 
 	}
 }
 
-// BenchmarkStart is the time from exec of a new node until it listens and its API answers.
+// BenchmarkStart measures the time from exec of a new node until it listens and its API responds.
 func BenchmarkStart(b *testing.B) {
 	binary := currentBinary(b)
 	var took []time.Duration
@@ -109,14 +110,14 @@ func startOnce(b *testing.B, binary string) time.Duration {
 	defer cancel()
 	began := time.Now()
 	require.NoError(b, cmd.Start())
-	for _, err = c.Livez(ctx); err != nil; _, err = c.Livez(ctx) { // as a script that waits for the node would
+	for _, err = c.Livez(ctx); err != nil; _, err = c.Livez(ctx) { // poll, as a script would
 		require.NoError(b, ctx.Err())
 		runtime.Gosched()
 	}
 	return time.Since(began)
 }
 
-// BenchmarkHelp is the time of a command that talks to nobody.
+// BenchmarkHelp measures the run time of a command that contacts no node.
 func BenchmarkHelp(b *testing.B) {
 	binary := currentBinary(b)
 	var took []time.Duration
@@ -128,7 +129,7 @@ func BenchmarkHelp(b *testing.B) {
 	reportMedian(b, took)
 }
 
-// reportMedian reports what was measured in place of the mean, which one slow moment of the machine spoils.
+// reportMedian reports the median and the maximum instead of the mean, which a single slow run would distort.
 func reportMedian(b *testing.B, took []time.Duration) {
 	slices.Sort(took)
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -140,7 +141,7 @@ func reportMedian(b *testing.B, took []time.Duration) {
 // clockTick is the unit of processor time in /proc on Linux.
 const clockTick = time.Second / 100
 
-// cpuTime is the processor time that the nodes have used so far.
+// cpuTime returns the total CPU time that the nodes have used.
 func cpuTime(b *testing.B, nodes []Node) time.Duration {
 	b.Helper()
 	var total time.Duration
@@ -159,7 +160,7 @@ func cpuTime(b *testing.B, nodes []Node) time.Duration {
 
 func residentKiB(b testing.TB, pid int) int { return statusKiB(b, pid, "VmRSS:") }
 
-// statusKiB is a size from /proc/PID/status; name ends with a colon.
+// statusKiB returns a size from /proc/PID/status. name must end with a colon.
 func statusKiB(b testing.TB, pid int, name string) int {
 	b.Helper()
 	needsProc(b)

@@ -9,7 +9,8 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// The node through which all joined is gone for good, and then all others stop too: they find each other by what they remember.
+// The bootstrap node is gone for good, and all other nodes restart. They must find each other through their peer
+// caches.
 func TestNodesFindEachOtherWithoutTheirBootstrap(t *testing.T) {
 	t.Parallel()
 	n := upLANOf(t, node.ProfileWAN, 11)

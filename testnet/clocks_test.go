@@ -19,13 +19,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// clocksEnv has TestWrongClocks run: it compiles all of p2pnode with another package time.
+// clocksEnv enables TestWrongClocks, which recompiles all of p2pnode with a modified package time.
 const clocksEnv = "P2PNODE_TEST_CLOCKS"
 
 const year = 365 * 24 * time.Hour
 
-// wrongClocks is p2pnode compiled with a wall clock that is as wrong as the file "clock" in its working directory says, a number
-// of seconds. Timers and all that is measured go by the monotonic clock, which is right, as on a machine whose clock is set.
+// wrongClocks builds a p2pnode whose wall clock is offset by the number of seconds in the file "clock" in its working
+// directory. Timers and durations use the monotonic clock, which is unaffected, as when a machine's clock is set.
 func wrongClocks(t *testing.T) (binary string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -57,7 +57,7 @@ func wrongClocks(t *testing.T) (binary string) {
 // clockNet is a testnet of nodes with clocks that can be set.
 type clockNet struct{ testNet }
 
-// upClocks starts a node of this program for each of ahead, by so much its clock is ahead, and returns when all agree.
+// upClocks starts one node of binary for each clock offset in ahead, and waits until all agree.
 func upClocks(t *testing.T, binary string, ahead ...time.Duration) clockNet {
 	t.Helper()
 	o := real(t)
@@ -80,15 +80,15 @@ func upClocks(t *testing.T, binary string, ahead ...time.Duration) clockNet {
 	return n
 }
 
-// setClock sets the clock of a node, which sees it within milliseconds.
+// setClock sets a node's clock offset. The node picks it up within milliseconds.
 func (n clockNet) setClock(name string, ahead time.Duration) {
 	n.t.Helper()
 	seconds := strconv.Itoa(int(ahead.Seconds()))
 	require.NoError(n.t, writeFile(filepath.Join(n.l.home(name), "clock"), []byte(seconds)))
 }
 
-// write has every node write a key of its own and one that all write, one after the other, each when it has seen the value of
-// the one before it; and returns when all hold all of it.
+// write makes each node in turn write its own key and a common key, after it has seen the previous node's value. It
+// returns once all nodes have all values.
 func (n clockNet) write(round string) {
 	n.t.Helper()
 	for _, name := range n.names() {
@@ -103,7 +103,7 @@ func (n clockNet) write(round string) {
 	n.agree(n.within(soon))
 }
 
-// ahead is how far a node says that its clock is ahead of the others', in seconds, and the status of its check of that.
+// ahead returns a node's estimate of its clock offset from the others, in seconds, and the status of its clock check.
 func (n clockNet) ahead(name string) (seconds float64, status string) {
 	n.t.Helper()
 	c := n.client(name)
@@ -125,7 +125,7 @@ func (n clockNet) ahead(name string) (seconds float64, status string) {
 	return seconds, status
 }
 
-// becomes returns when a node says that its clock is so far ahead.
+// becomes waits until a node reports the clock offset want and the given check status.
 func (n clockNet) becomes(name string, want time.Duration, status string) {
 	n.t.Helper()
 	n.poll(n.within(soon), fmt.Sprintf("%s to say that its clock is %v ahead", name, want), func() (any, bool) {
@@ -134,10 +134,11 @@ func (n clockNet) becomes(name string, want time.Duration, status string) {
 	})
 }
 
-// refused are the reasons for which updates of others may be dropped here; none is a time.
+// refused lists the acceptable reasons for dropping an update in this test. None depends on a clock.
 var refused = []string{"stale", "gap", "over_rate", "queue_full"}
 
-// Clocks that are hours and years wrong decide nothing: what is written last is what all hold, whoever wrote it. People are told.
+// Clocks that are off by hours or years do not affect the state: the last write wins on all nodes, whichever node made
+// it. The skew is reported.
 func TestWrongClocks(t *testing.T) {
 	if os.Getenv(clocksEnv) == "" {
 		t.Skipf("compiles all of p2pnode with another package time, which takes minutes: %s=1 go test -v -run '^%s$' ./testnet", clocksEnv, t.Name())
@@ -154,7 +155,7 @@ func TestWrongClocks(t *testing.T) {
 	})
 
 	t.Run("hours apart, and one that is set while it runs", func(t *testing.T) {
-		n := upClocks(t, binary, 0, -time.Hour, time.Hour, 0, 0) // five: each is a neighbour of each, and knows its clock
+		n := upClocks(t, binary, 0, -time.Hour, time.Hour, 0, 0) // with five nodes, all are neighbours and know each other's clocks
 		n.write("spread")
 		n.becomes("n1", 0, node.CheckOK)
 		n.becomes("n2", -time.Hour, node.CheckWarn)
@@ -162,14 +163,14 @@ func TestWrongClocks(t *testing.T) {
 		n.seen("n1", "n2", -time.Hour)
 		n.seen("n1", "n3", time.Hour)
 
-		n.setClock("n2", 0) // else most clocks that n1 sees would be wrong, and it would doubt its own
+		n.setClock("n2", 0) // otherwise most clocks that n1 sees would be wrong, and it would suspect its own
 		n.setClock("n3", 0)
 		n.setClock("n4", year)
 		n.becomes("n4", year, node.CheckWarn)
-		n.seen("n1", "n4", year) // not only when its chain has run out
+		n.seen("n1", "n4", year) // noticed before n4's beat chain runs out
 		n.write("a year ahead")
 		n.setClock("n4", 0)
-		n.restart("n5", year) // it signs, and shows its certificate, as of then
+		n.restart("n5", year) // its signatures and its certificate are now a year ahead
 		n.becomes("n5", year, node.CheckWarn)
 		n.seen("n1", "n5", year)
 		n.write("a year ahead, and started so")
@@ -178,13 +179,13 @@ func TestWrongClocks(t *testing.T) {
 		n.becomes("n4", 0, node.CheckOK)
 		n.becomes("n5", 0, node.CheckOK)
 		n.write("back")
-		n.restart("n5", 0) // its generation goes on from where it was
+		n.restart("n5", 0) // its generation must not go back
 		n.write("back, and started again")
 		n.requireNoneRefused()
 	})
 }
 
-// restart sets the clock of a node while it does not run.
+// restart stops a node, sets its clock offset, and starts it again.
 func (n clockNet) restart(name string, ahead time.Duration) {
 	n.t.Helper()
 	n.terminate(name)
@@ -194,7 +195,7 @@ func (n clockNet) restart(name string, ahead time.Duration) {
 	n.agree(n.within(soon))
 }
 
-// seen returns when a node tells, in its members and its metrics, that another's clock is so far ahead of its own, and warns.
+// seen waits until a node shows member's clock offset as want, in its member list and its metrics, and warns about it.
 func (n clockNet) seen(name, member string, want time.Duration) {
 	n.t.Helper()
 	c := n.client(name)

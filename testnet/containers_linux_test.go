@@ -22,12 +22,12 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// The examples of docs/containers, run by podman on a host of a lab. What orchestrates containers elsewhere is played here; what runs
-// in them is what the examples say.
+// These tests run the examples in docs/containers with podman on a lab host. They emulate the orchestrator, and run the
+// containers as the examples specify.
 
 const examples = "../docs/containers"
 
-// A node on another machine joins through the port that the machine of the containers forwards.
+// A node on another machine joins through the port that the container host publishes.
 func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 	t.Parallel()
 	reserveContainerDNS(t)
@@ -104,16 +104,16 @@ func reserveContainerDNS(t *testing.T) {
 	t.Cleanup(containerDNS.Unlock)
 }
 
-// engine is podman on the first host of a lab, with images, containers and networks of its own.
+// engine runs podman on the first host of a lab, with its own images, containers and networks.
 type engine struct {
 	t       *testing.T
 	lab     *lab.Lab
 	env     []string
 	dir     string // removed after the containers
-	program string // p2pnode, as it is in the image
+	program string // the p2pnode binary that is in the image
 }
 
-// newEngine has the image p2pnode built as docs/containers/Dockerfile says. The test is skipped where no container can run.
+// newEngine builds the image p2pnode from docs/containers/Dockerfile. It skips the test if containers cannot run.
 func newEngine(t *testing.T, hosts int) *engine {
 	t.Helper()
 	if testing.Short() {
@@ -122,7 +122,7 @@ func newEngine(t *testing.T, hosts int) *engine {
 	if _, err := exec.LookPath("podman"); err != nil {
 		t.Skip(err)
 	}
-	dir, err := os.MkdirTemp("", "pods") // podman wants a short path
+	dir, err := os.MkdirTemp("", "pods") // podman needs a short path
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	e := &engine{t: t, lab: newLab(t, hosts), dir: dir, program: filepath.Join(dir, "image", "p2pnode")}
@@ -155,8 +155,9 @@ func (e *engine) write(dir, name, text string) string {
 	return file
 }
 
-// containersConf asks for few files and processes: podman's default is more than root may have in many containers.
-// It keeps the locks in dir, because engines that start together race to create the default ones in shared memory.
+// containersConf sets low limits on files and processes, because podman's defaults exceed what root may have in many
+// containers. It keeps the locks in dir, because engines that start together race to create the default ones in shared
+// memory.
 func containersConf(dir string) string {
 	return fmt.Sprintf(`
 [containers]
@@ -175,7 +176,7 @@ func storageConf(dir string) string {
 	return fmt.Sprintf("[storage]\ndriver = \"vfs\"\ngraphroot = %q\nrunroot = %q\n", filepath.Join(dir, "storage"), filepath.Join(dir, "run"))
 }
 
-// run runs a program on the host of the containers, and returns what it writes.
+// run runs a program on the container host, and returns its output.
 func (e *engine) run(program string, args ...string) string {
 	e.t.Helper()
 	out, err := e.try(program, args...)
@@ -203,7 +204,8 @@ func (e *engine) try(program string, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// statefulSet is what is understood of one. Any other field is an error: what is in the example is tried.
+// statefulSet holds the StatefulSet fields that the test emulates. Any other field is an error, so that everything in
+// the example is tested.
 type statefulSet struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string
@@ -343,12 +345,12 @@ func (e *engine) runPod(s *statefulSet, ordinal int, secrets map[secretKey]strin
 	return pod
 }
 
-// get asks a pod what its probe asks, from the machine that it is on.
+// get sends a probe's HTTP request to a pod from its host, and returns the status code.
 func (e *engine) get(pod string, p httpProbe) int {
 	e.t.Helper()
 	ip := e.run("podman", "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", pod)
 	var r *http.Response
-	ask := func() error { // on the lab's own thread, which must not end with the test
+	ask := func() error { // runs on the lab's thread, so it must return errors instead of failing the test
 		conn, err := net.Dial("tcp", net.JoinHostPort(strings.TrimSpace(ip), strconv.Itoa(p.HTTPGet.Port)))
 		if err != nil {
 			return err

@@ -30,15 +30,15 @@ import (
 )
 
 const (
-	crashKillsEnv = "P2PNODE_TEST_CRASH_KILLS" // how often TestNothingAcknowledgedIsLostByKill9 kills; default crashKills
-	crashSeedEnv  = "P2PNODE_TEST_CRASH_SEED"  // repeats the choices of a run; default: the clock
+	crashKillsEnv = "P2PNODE_TEST_CRASH_KILLS" // number of kills in TestNothingAcknowledgedIsLostByKill9; default crashKills
+	crashSeedEnv  = "P2PNODE_TEST_CRASH_SEED"  // seed, to repeat a run; default: the current time
 	crashKills    = 15
 
 	crashWriters = 4
-	crashKeys    = 12 // of each writer
+	crashKeys    = 12 // keys per writer
 )
 
-// subject is a p2pnode process with a home of its own that is ended and started again.
+// subject is a p2pnode process with its own home directory, which the test kills and restarts.
 type subject struct {
 	t      *testing.T
 	binary string
@@ -46,12 +46,12 @@ type subject struct {
 	args   []string
 	client *api.Client
 	cmd    *exec.Cmd
-	log    *output // of this life
+	log    *output // output of the current run
 	ended  chan error
 	killed atomic.Bool
 }
 
-// output is what a process has said so far.
+// output collects the output of a process.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -69,14 +69,14 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// newSubject is not started yet. It joins through l.
+// newSubject returns a subject that will join through l. It does not start it.
 func newSubject(t *testing.T, l *listener) *subject {
 	t.Helper()
 	o := real(t)
 	return newSubjectOf(t, l, o.Binary, o.Dir)
 }
 
-// newSubjectOf is newSubject for a program and a home.
+// newSubjectOf is like newSubject, with the given binary and home directory.
 func newSubjectOf(t *testing.T, l *listener, binary, home string) *subject {
 	t.Helper()
 	s := &subject{t: t, binary: binary, home: home}
@@ -92,7 +92,7 @@ func newSubjectOf(t *testing.T, l *listener, binary, home string) *subject {
 	return s
 }
 
-// start begins a life and returns its output, line by line.
+// start starts the process and returns its output, line by line.
 func (s *subject) start() (lines <-chan string) {
 	s.t.Helper()
 	cmd := exec.Command(s.binary, s.args...)
@@ -106,7 +106,7 @@ func (s *subject) start() (lines <-chan string) {
 	require.NoError(s.t, cmd.Start())
 	s.cmd = cmd
 	in.Close()
-	ch := make(chan string, 1024) // more than a life says
+	ch := make(chan string, 1024) // more lines than one run prints
 	go func() {
 		text := bufio.NewScanner(io.TeeReader(out, log))
 		for text.Scan() {
@@ -122,7 +122,7 @@ func (s *subject) start() (lines <-chan string) {
 	return ch
 }
 
-// ready starts a life and returns when it takes part.
+// ready starts the process and waits until the node is ready.
 func (s *subject) ready() {
 	s.t.Helper()
 	for line := range s.start() {
@@ -133,7 +133,7 @@ func (s *subject) ready() {
 	s.t.Fatalf("the node did not start (%v):\n%s", <-s.ended, s.log)
 }
 
-// kill ends a life by SIGKILL and waits for the end.
+// kill sends SIGKILL to the process and waits for it to exit.
 func (s *subject) kill() {
 	if s.cmd == nil {
 		return
@@ -142,7 +142,7 @@ func (s *subject) kill() {
 	_ = s.cmd.Process.Kill()
 	<-s.ended
 	s.cmd = nil
-	s.client.Close() // connections of that life
+	s.client.Close() // drop the connections to the dead process
 }
 
 // write is one change of a key.
@@ -153,13 +153,14 @@ type write struct {
 
 func (w write) String() string { return fmt.Sprintf("%d deleted=%v", w.n, w.deleted) }
 
-// writer writes its own keys, and knows of each what was acknowledged last and what may have been done beside that.
+// writer writes its own keys. For each it tracks the last acknowledged write, and any later write that may have been
+// applied.
 type writer struct {
 	name    string
 	rng     *rand.Rand
 	n       int
 	acked   map[string]write
-	pending map[string]write // at most one: the write that got no answer
+	pending map[string]write // at most one entry: the write that got no response
 	version gossipstate.Version
 }
 
@@ -170,12 +171,12 @@ func newWriter(i int, seed uint64) *writer {
 	}
 }
 
-// value is the n-th that is written to key: anybody can tell that it is whole.
+// value returns the nth value written to key. It is derived from both, so corruption can be detected.
 func value(key string, n int) []byte {
 	return []byte(strings.Repeat(fmt.Sprintf("%s=%d;", key, n), 1+n%400))
 }
 
-// write writes until the node is gone, and tells each acknowledgement.
+// write writes until the node is gone, and calls acked for each acknowledged write.
 func (w *writer) write(ctx context.Context, c *api.Client, acked func()) error {
 	for {
 		w.n++
@@ -201,7 +202,7 @@ func (w *writer) write(ctx context.Context, c *api.Client, acked func()) error {
 	}
 }
 
-// check holds what is stored against what was acknowledged, and goes on from what is stored.
+// check compares the stored entries with the acknowledged writes, and then continues from what is stored.
 func (w *writer) check(t testing.TB, stored map[string]gossipstate.Entry) {
 	t.Helper()
 	for i := range crashKeys {
@@ -217,7 +218,7 @@ func (w *writer) check(t testing.TB, stored map[string]gossipstate.Entry) {
 	clear(w.pending)
 }
 
-// is reports whether the entry of key is what a left.
+// is reports whether the stored entry for key is the result of the write a.
 func (a write) is(key string, stored map[string]gossipstate.Entry) bool {
 	e, there := stored[key]
 	switch {
@@ -229,14 +230,15 @@ func (a write) is(key string, stored map[string]gossipstate.Entry) bool {
 	return there && !e.Tombstone && bytes.Equal(e.Value, value(key, a.n))
 }
 
-// life is what is known of the subject from the lives before.
+// life holds the generation and version that the subject reached in earlier runs.
 type life struct {
 	generation gossipstate.Generation
-	version    gossipstate.Version // of main
+	version    gossipstate.Version // version on the topic main
 }
 
-// TestNothingAcknowledgedIsLostByKill9 kills a node again and again while it writes and hears others write. Its choices come
-// from a seed; when the kill hits is the machine's. P2PNODE_TEST_CRASH_KILLS=200 is the long run.
+// TestNothingAcknowledgedIsLostByKill9 repeatedly kills a node while it writes and receives other nodes' writes. Its
+// random choices come from a seed, but the exact timing of each kill does not. P2PNODE_TEST_CRASH_KILLS=200 is the long
+// run.
 func TestNothingAcknowledgedIsLostByKill9(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
@@ -265,7 +267,7 @@ func TestNothingAcknowledgedIsLostByKill9(t *testing.T) {
 	for round := range kills {
 		last = s.check(l, writers, last)
 		acks += s.runAndKill(l, writers, rng.IntN(60), rng.IntN(1<<15))
-		for rng.IntN(4) == 0 { // and once more while it starts
+		for rng.IntN(4) == 0 { // sometimes kill it again during startup
 			s.startAndKill(rng.IntN(12), rng.IntN(1<<16))
 		}
 		s.ready()
@@ -278,7 +280,7 @@ func TestNothingAcknowledgedIsLostByKill9(t *testing.T) {
 	t.Logf("%d kills, %d writes acknowledged, %d digests heard", kills, acks, heard)
 }
 
-// startAndKill kills a life some lines into its start.
+// startAndKill starts the process and kills it during startup, after the given number of output lines.
 func (s *subject) startAndKill(lines, spin int) {
 	s.t.Helper()
 	out := s.start()
@@ -293,14 +295,14 @@ func (s *subject) startAndKill(lines, spin int) {
 	s.kill()
 }
 
-// runAndKill has all write, and kills the node some time after so many acknowledgements. It returns how many there were.
+// runAndKill runs the writers, and kills the node shortly after acks acknowledgements. It returns the actual number.
 func (s *subject) runAndKill(l *listener, writers []*writer, acks, spin int) int {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	var acked atomic.Int64
 	enough := make(chan struct{})
-	heard := make(chan struct{}, 1) // the listener writes at the pace of the node
+	heard := make(chan struct{}, 1) // paces the listener's writes to the node's
 	ack := func() {
 		if acked.Add(1) == int64(acks) {
 			close(enough)
@@ -341,12 +343,12 @@ func (s *subject) runAndKill(l *listener, writers []*writer, acks, spin int) int
 		runtime.Gosched()
 	}
 	s.kill()
-	ack() // the listener's turn to see it
+	ack() // wake the listener, so that it notices the kill
 	wg.Wait()
 	return int(acked.Load()) - 1
 }
 
-// id is the subject's.
+// id returns the subject's peer ID.
 func (s *subject) id() peer.ID {
 	s.t.Helper()
 	info, err := s.client.Node(s.t.Context())
@@ -356,7 +358,7 @@ func (s *subject) id() peer.ID {
 	return id
 }
 
-// export is what the node holds, every line of it checked: no owner's state is half there.
+// export returns the node's state. It verifies every line, which shows that no owner's state is partly written.
 func (s *subject) export() []*replica.Snapshot {
 	s.t.Helper()
 	var out bytes.Buffer
@@ -374,7 +376,7 @@ func (s *subject) export() []*replica.Snapshot {
 	}
 }
 
-// check looks at a node that has started again after the lives that last tells of.
+// check verifies the state of a restarted node against last, which describes its earlier runs.
 func (s *subject) check(l *listener, writers []*writer, last life) life {
 	s.t.Helper()
 	self := s.id()
@@ -408,7 +410,7 @@ func (s *subject) check(l *listener, writers []*writer, last life) life {
 	return now
 }
 
-// entries are those of a snapshot by key.
+// entries returns the entries of a snapshot by key.
 func entries(s *replica.Snapshot) map[string]gossipstate.Entry {
 	all := map[string]gossipstate.Entry{}
 	for _, e := range s.Entries() {

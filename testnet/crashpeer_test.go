@@ -22,8 +22,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// listener is a replica in this process that hears all that a node says, over every life of it, and holds what it signed
-// against what it signed before.
+// listener is an in-process replica that records every digest that a node signs, across its restarts, and checks that
+// no two conflict.
 type listener struct {
 	t       *testing.T
 	host    host.Host
@@ -35,7 +35,7 @@ type listener struct {
 	faults []string
 }
 
-// saying is what may have one root only.
+// saying identifies one version of an owner's state, which must have only one Merkle root.
 type saying struct {
 	topic      string
 	owner      gossipstate.ID
@@ -68,7 +68,7 @@ func newListener(t *testing.T, name string) *listener {
 	return l
 }
 
-// addr is where to join through the listener.
+// addr returns the listener's bootstrap address.
 func (l *listener) addr() string {
 	return fmt.Sprintf("%s/p2p/%s", l.host.Addrs()[0], l.host.ID())
 }
@@ -86,7 +86,7 @@ func (l *listener) set(key, value string) {
 	require.NoError(l.t, err)
 }
 
-// rumor hears what is published.
+// rumor is a pubsub validator that records the digest in each rumor.
 func (l *listener) rumor(_ context.Context, _ peer.ID, m *pubsub.Message) bool {
 	for _, topic := range []string{"members", "main"} {
 		if m.GetTopic() != replica.GossipTopic(l.network, topic) {
@@ -99,7 +99,7 @@ func (l *listener) rumor(_ context.Context, _ peer.ID, m *pubsub.Message) bool {
 	return true
 }
 
-// hear notes a digest, when it is one that its owner signed.
+// hear records a digest if its signature is valid.
 func (l *listener) hear(topic string, u *wire.Update) {
 	if wire.VerifyDigest(wire.Domain{Network: l.network, Topic: topic}, &u.Digest, u.Signed) != nil {
 		return
@@ -116,7 +116,7 @@ func (l *listener) hear(topic string, u *wire.Update) {
 	l.said[key] = d.Root
 }
 
-// heard is how many different digests of owner were heard, and in what they contradict one another.
+// heard returns the number of distinct digests received from owner, and any conflicts between them.
 func (l *listener) heard(owner peer.ID) (n int, faults []string) {
 	id, err := replica.OwnerOf(owner)
 	require.NoError(l.t, err)
@@ -130,7 +130,7 @@ func (l *listener) heard(owner peer.ID) (n int, faults []string) {
 	return n, l.faults
 }
 
-// tappedHost lets a listener read along on sync streams.
+// tappedHost lets a listener observe the frames on sync streams.
 type tappedHost struct {
 	host.Host
 	l *listener
@@ -152,11 +152,11 @@ func (h tappedHost) NewStream(ctx context.Context, to peer.ID, ps ...protocol.ID
 	return &tappedStream{Stream: s, l: h.l}, nil
 }
 
-// tappedStream shows the frames that come in to its listener. Only one goroutine reads a stream.
+// tappedStream passes incoming frames to its listener. Only one goroutine reads a stream.
 type tappedStream struct {
 	network.Stream
 	l   *listener
-	buf bytes.Buffer // of a frame that is not whole yet
+	buf bytes.Buffer // holds an incomplete frame
 }
 
 func (s *tappedStream) Read(p []byte) (int, error) {
@@ -168,7 +168,7 @@ func (s *tappedStream) Read(p []byte) (int, error) {
 			return n, err
 		}
 		s.buf.Next(head)
-		// A copy: what is decoded keeps parts of it.
+		// Decode a copy, because the result aliases its input.
 		f, bad := wire.UnmarshalSyncFrame(bytes.Clone(s.buf.Next(int(size))))
 		if bad == nil && f.Update != nil {
 			s.l.hear(f.Update.Topic, &f.Update.Update)
@@ -176,7 +176,7 @@ func (s *tappedStream) Read(p []byte) (int, error) {
 	}
 }
 
-// holds waits until the listener holds what want is of the topic main.
+// holds waits until the listener's fingerprint of the topic main equals the one that want returns.
 func (l *listener) holds(ctx context.Context, want func() (fingerprint string, err error)) error {
 	tick := time.NewTicker(pollAgreement)
 	defer tick.Stop()

@@ -16,10 +16,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// store is the subject's state file.
+// store returns the path of the subject's state file.
 func (s *subject) store() string { return filepath.Join(s.home, "state.db") }
 
-// quarantined lists what was moved aside from the state file.
+// quarantined lists the damaged state files that were renamed.
 func (s *subject) quarantined() []string {
 	s.t.Helper()
 	all, err := filepath.Glob(s.store() + ".corrupt-*")
@@ -48,8 +48,8 @@ func (s *subject) has(values map[string]string) {
 	s.t.Fatalf("not there: %v\n%s", missing, s.log)
 }
 
-// A file that is cut, or in which a bit is wrong, costs no start and no key that a peer has: the node says what happened, puts
-// the file aside if it can't be trusted, and shows nothing that does not verify.
+// A truncated or corrupted state file must not prevent a start, or lose any key that a peer has. The node reports the
+// damage, renames the file if it cannot be trusted, and serves only data that verifies.
 func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
@@ -70,13 +70,13 @@ func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
 	for _, damage := range []struct {
 		what  string
 		do    func(file []byte) []byte
-		aside bool // the file itself can't be trusted
+		aside bool // the file must be renamed as untrustworthy
 	}{
 		{"the file is empty", func([]byte) []byte { return nil }, false},
-		{"all but three pages are cut off", func(file []byte) []byte { return file[:3*4096] }, true}, // four are always in use
-		{"the file is cut by a byte", func(file []byte) []byte { return file[:len(file)-1] }, false}, // maybe of no page in use
+		{"all but three pages are cut off", func(file []byte) []byte { return file[:3*4096] }, true}, // four pages are always in use
+		{"the file is cut by a byte", func(file []byte) []byte { return file[:len(file)-1] }, false}, // may affect only an unused page
 		{"the file is something else", func([]byte) []byte { return []byte("teal") }, true},
-		{"a page is zero", func(file []byte) []byte { clear(file[4*4096 : 5*4096]); return file }, false}, // maybe a free one
+		{"a page is zero", func(file []byte) []byte { clear(file[4*4096 : 5*4096]); return file }, false}, // may be a free page
 		{"a bit of an own value", flipIn(strings.Repeat("m", 500)), false},
 		{"a bit of another's value", flipIn(strings.Repeat("t", 500)), false},
 		{"both first pages", func(file []byte) []byte { clear(file[:2*4096]); return file }, true},
@@ -102,7 +102,7 @@ func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
 				require.Equal(t, node.CodeStoreCorrupt, status.Problems[0].Code)
 				require.Contains(t, status.Problems[0].Detail, aside[0])
 			}
-			s.export() // every line is checked
+			s.export() // verifies every line
 			w, err := s.client.Set(t.Context(), "app/after", []byte(damage.what), api.WriteOptions{Wait: "all"})
 			require.NoError(t, err)
 			require.Equal(t, 1, w.Wait.Seen)
@@ -112,7 +112,7 @@ func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
 	}
 }
 
-// flipIn changes one bit in the middle of the first place where text stands.
+// flipIn returns a function that flips one bit in the middle of the first occurrence of text.
 func flipIn(text string) func([]byte) []byte {
 	return func(file []byte) []byte {
 		at := strings.Index(string(file), text)

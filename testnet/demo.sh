@@ -19,7 +19,7 @@ die() {
 
 "$testnet" up 5 --name demo
 trap '"$testnet" down --name demo' EXIT
-trap 'exit 129' HUP # some shells run the trap above only when they exit by themselves
+trap 'exit 129' HUP # some shells run the EXIT trap only on an explicit exit, not on a signal
 trap 'exit 130' INT
 trap 'exit 143' TERM
 

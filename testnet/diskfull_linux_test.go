@@ -17,13 +17,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// What the child of TestANodeOnAFullDisk runs, and where.
+// Environment variables that pass the binary and the home directory to the child process of TestANodeOnAFullDisk.
 const (
 	fullDiskEnv     = "P2PNODE_TEST_FULL_DISK"
 	fullDiskHomeEnv = "P2PNODE_TEST_FULL_DISK_HOME"
 )
 
-// TestANodeOnAFullDisk runs itself again where it may mount a small file system: in a user and mount namespace of its own.
+// TestANodeOnAFullDisk reruns itself in new user and mount namespaces, where it can mount a small file system.
 func TestANodeOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	if binary := os.Getenv(fullDiskEnv); binary != "" {
@@ -47,7 +47,7 @@ func TestANodeOnAFullDisk(t *testing.T) {
 	require.Contains(t, out.String(), "--- PASS: TestANodeOnAFullDisk")
 }
 
-// A write that finds no room fails before anybody sees it, and works once there is room.
+// A write to a full disk fails before it becomes visible, and succeeds once space is available.
 func onAFullDisk(t *testing.T, binary string) {
 	l := newListener(t, "fulldisk")
 	s := newSubjectOf(t, l, binary, os.Getenv(fullDiskHomeEnv))
@@ -59,7 +59,7 @@ func onAFullDisk(t *testing.T, binary string) {
 	fillDisk(t, ballast)
 	require.True(t, saysDiskFull(t, s), "although the last write has succeeded")
 
-	// bbolt has some pages of its own to fill first.
+	// Use up bbolt's free pages first.
 	value := bytes.Repeat([]byte("v"), 60_000)
 	var refused *api.Error
 	for n := byte('a'); refused == nil; n++ {
@@ -104,7 +104,7 @@ func onAFullDisk(t *testing.T, binary string) {
 	require.Empty(t, faults, "nothing was signed twice")
 }
 
-// saysDiskFull is whether the subject's status has that problem.
+// saysDiskFull reports whether the subject's status lists the problem disk-full.
 func saysDiskFull(t *testing.T, s *subject) bool {
 	t.Helper()
 	st, err := s.client.Status(t.Context())
@@ -112,7 +112,7 @@ func saysDiskFull(t *testing.T, s *subject) bool {
 	return slices.ContainsFunc(st.Problems, func(p api.Problem) bool { return p.Code == node.CodeDiskFull })
 }
 
-// fillDisk takes all space that is left.
+// fillDisk writes to path until the disk is full.
 func fillDisk(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -124,7 +124,7 @@ func fillDisk(t *testing.T, path string) {
 	require.ErrorIs(t, err, syscall.ENOSPC)
 }
 
-// signed is the subject's own digest on main among what it exports.
+// signed returns the subject's own digest on main from an export.
 func signed(t *testing.T, s *subject, all []*replica.Snapshot) (d gossipstate.Digest) {
 	t.Helper()
 	self := s.id()
@@ -137,7 +137,7 @@ func signed(t *testing.T, s *subject, all []*replica.Snapshot) (d gossipstate.Di
 	return d
 }
 
-// runOn is `p2pnode ARGS` at the subject; it returns all output and the exit code.
+// runOn runs `p2pnode ARGS` against the subject, and returns its combined output and exit code.
 func runOn(t *testing.T, s *subject, args ...string) (string, int) {
 	t.Helper()
 	cmd := command(t.Context(), s.binary, append(args, "--home", s.home)...)

@@ -17,25 +17,25 @@ import (
 )
 
 const (
-	honestPrefix = "~/honest/" // of keys that are their writer's alone
+	honestPrefix = "~/honest/" // prefix of the owned keys that honest nodes write
 	honestEvery  = 200 * time.Millisecond
-	// honestKeys is of each node. They are few, so that a node remembers as many earlier values of them as it ever will before an
-	// attack begins: after it, what has grown is the attack's.
+	// honestKeys is the number of keys per node. It is small, so that their history is full before an attack begins,
+	// and any later memory growth is due to the attack.
 	honestKeys = 10
 )
 
-// honest writes keys of every node, one after the other, and sees when all others hold them.
+// honest writes keys on each node in turn, and measures when all other nodes have them.
 type honest struct {
 	n       testNet
 	names   []string
 	ids     map[string]string // peer id by name
 	clients map[string]*api.Client
 	seen    chan sighting
-	written map[string]map[string]string // value by key, by name of the writer
+	written map[string]map[string]string // writer's name -> key -> value
 	writes  int
 }
 
-// sighting is a value that a node has got.
+// sighting records that a node has received a value.
 type sighting struct{ node, value string }
 
 func (n testNet) honest() *honest {
@@ -53,7 +53,7 @@ func (n testNet) honest() *honest {
 	return h
 }
 
-// background runs f until the test ends, which fails with an error of f.
+// background runs f until the test ends, and fails the test if f returns an error.
 func (n testNet) background(f func(context.Context) error) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	ended := make(chan error, 1)
@@ -64,7 +64,7 @@ func (n testNet) background(f func(context.Context) error) {
 	})
 }
 
-// watch tells what a node gets.
+// watch sends each value that a node receives to h.seen.
 func (h *honest) watch(ctx context.Context, name string) error {
 	for e, err := range h.clients[name].WatchState(ctx, api.WatchOptions{Prefix: honestPrefix, Initial: true}) {
 		if err != nil {
@@ -81,7 +81,7 @@ func (h *honest) watch(ctx context.Context, name string) error {
 	return nil
 }
 
-// write makes one write after the other for so long, and returns how long each took until all nodes held it.
+// write keeps writing for the duration lasts, and returns how long each write took to reach all nodes.
 func (h *honest) write(lasts time.Duration) (took []time.Duration) {
 	h.n.t.Helper()
 	tick := time.NewTicker(honestEvery)
@@ -125,11 +125,11 @@ func (h *honest) writeOne() time.Duration {
 	return took
 }
 
-// held says what nodes have in the place of a value that does not come, and how they get on with the others.
+// held describes, for each node that is missing a value, what it has instead and its relevant counters.
 func (h *honest) held(missing map[string]bool, key, writer string) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		v, err := h.clients[name].Get(h.n.within(soon), key, h.ids[writer])
-		status, _ := h.clients[name].Status(h.n.within(soon)) // it may not answer
+		status, _ := h.clients[name].Status(h.n.within(soon)) // the node may not respond
 		text := fmt.Sprintf("%s (value %q, %v)", name, v.Value, err)
 		for _, c := range status.Counters {
 			if strings.Contains(c.Name, "sync_sessions") || strings.Contains(c.Name, "pulls") || strings.Contains(c.Name, "dropped") {
@@ -141,7 +141,7 @@ func (h *honest) held(missing map[string]bool, key, writer string) (all []string
 	return all
 }
 
-// hold requires that every node holds of every node what it has written, no more and no less, and what it says about itself.
+// hold requires that every node has exactly the keys that each node has written, and each node's description of itself.
 func (h *honest) hold() {
 	h.n.t.Helper()
 	ctx := h.n.within(soon)
@@ -163,14 +163,14 @@ func (h *honest) hold() {
 	}
 }
 
-// healthWatch sees to it that processes live on, and that the nodes of the testnet do not take each other for dead.
+// healthWatch checks that the processes keep running, and that no node of the testnet declares another dead.
 type healthWatch struct {
 	*honest
 	processes map[string]process
 	began     time.Time
 
 	mu   sync.Mutex
-	told map[string]api.Transition // of the testnet's nodes, by what is printed of it
+	told map[string]api.Transition // status changes of the testnet's nodes, keyed by their printed form
 }
 
 func (h *honest) watchHealth() *healthWatch {
@@ -199,7 +199,7 @@ func (h *honest) watchHealth() *healthWatch {
 	return w
 }
 
-// tells notes what a node tells of another one, once.
+// tells records a status change that observer reported for the node name, ignoring duplicates.
 func (w *healthWatch) tells(observer, name string, tr api.Transition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -208,14 +208,14 @@ func (w *healthWatch) tells(observer, name string, tr api.Transition) {
 	}
 }
 
-// good requires that all is well still.
+// good requires that all nodes are still healthy.
 func (w *healthWatch) good() {
 	w.n.t.Helper()
 	for _, observer := range w.names {
 		require.True(w.n.t, w.processes[observer].alive(), "%s has crashed", observer)
 		_, err := w.clients[observer].Readyz(w.n.within(soon))
 		require.NoError(w.n.t, err, observer)
-		// Where members come by thousands, a watcher may have missed some changes. A node remembers the last ones.
+		// With thousands of joining members, a watcher may have missed changes, so read the status histories too.
 		for name, id := range w.ids {
 			m, err := w.clients[observer].Member(w.n.within(soon), id)
 			require.NoError(w.n.t, err)
@@ -232,10 +232,10 @@ func (w *healthWatch) good() {
 	assert.Empty(w.n.t, wrong, "honest members were taken for gone")
 }
 
-// reason is under what a counter files what it counts.
+// reason identifies a counter and one value of its reason label.
 type reason struct{ counter, reason string }
 
-// reasons are all counters of things dropped, refused or rejected, summed over all nodes.
+// reasons returns all counters of dropped, refused or rejected items, summed over all nodes.
 func (n testNet) reasons() map[reason]int {
 	n.t.Helper()
 	sum := map[reason]int{}
@@ -253,7 +253,8 @@ func (n testNet) reasons() map[reason]int {
 	return sum
 }
 
-// dropped shows what was dropped since then, and requires that it was for the reasons which the attackers must have given.
+// dropped logs what was dropped since the given counts, and requires the drop reasons that the attacks must have
+// caused.
 func (n testNet) dropped(since map[reason]int) {
 	n.t.Helper()
 	now := n.reasons()

@@ -26,11 +26,11 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// hostileEnv is for how long TestHostilePeersHarmNobody has a network attacked; without it there is no attack:
+// hostileEnv sets the duration of the attack in TestHostilePeersHarmNobody, which is skipped without it:
 // P2PNODE_TEST_HOSTILE=5m go test -v -timeout 45m -run HostilePeers/outside ./testnet
 const hostileEnv = "P2PNODE_TEST_HOSTILE"
 
-// assaultsEnv names some of the assaults, with commas, to see what each does; default all.
+// assaultsEnv selects assaults by a comma-separated list of names, to study them separately. The default is all.
 const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 
 const (
@@ -42,18 +42,18 @@ const (
 	// more when its time is over: a tenth and three tenths of an idle node's 55 MiB. What remains is grown maps of libp2p, the quarantine,
 	// known peers, and the heap pages that these keep in use.
 	hostileBack, hostileLeft = 5 << 10, 16 << 10
-	// hostileAfter is how long after an attack, beside its own length, nodes have to become small again: they forget who is silent for
-	// five to ten minutes and for longer than they knew him.
+	// hostileAfter, plus the attack's duration, is the time limit for the nodes' memory to shrink again. Nodes forget a
+	// peer that has been silent for five to ten minutes, and for longer than they had known it.
 	hostileAfter = 10 * time.Minute
 
-	// hostileRate is turns a second of each assault: in ten minutes they make two million names, keys and identities. On two
-	// cores attackers and attacked then have more to do than they can.
+	// hostileRate is the number of turns per second of each assault. In ten minutes they create two million names, keys
+	// and identities, which saturates two cores.
 	hostileRate = 10
 )
 
-// Peers that mean harm, in all the ways that the program testnet/hostile knows, cost a network some memory and time while they are
-// there, and nothing else. Every write must arrive; its latency is only logged. TestAFloodOfRumorsDoesNotDelayOtherWrites in package
-// replica asserts latency, in virtual time.
+// The attacks of the program testnet/hostile may cost a network some memory and time while they last, but nothing else.
+// Every write must arrive; its latency is only logged. TestAFloodOfRumorsDoesNotDelayOtherWrites in package replica
+// asserts latency, in virtual time.
 func TestHostilePeersHarmNobody(t *testing.T) {
 	text := os.Getenv(hostileEnv)
 	if text == "" {
@@ -67,18 +67,18 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 	t.Run("readers", func(t *testing.T) { floodWithReaders(t, lasts) })
 }
 
-// besieged is a network, and from where it is attacked.
+// besieged is a network under attack, and the sites from which it is attacked.
 type besieged struct {
 	testNet
-	addrs []string                // of its nodes, by TCP and by QUIC
-	sites []func(*exec.Cmd) error // each starts an attacker at its address
+	addrs []string                // TCP and QUIC addresses of its nodes
+	sites []func(*exec.Cmd) error // each starts an attacker at one site
 
 	// A trusted network keeps the attackers' shared keys, and their other state for half an hour, so its memory does not return.
 	// TestTrustedNetworkKeepsMembersForABackgroundPeriod in package replica checks in virtual time what it forgets.
 	trusted bool
 }
 
-// fromOutside is nodes on the Internet of a lab, and a site in each of two other networks.
+// fromOutside starts nodes on a lab's public network, with an attacker site in each of two other networks.
 func fromOutside(t *testing.T) besieged {
 	t.Helper()
 	n := upLANOf(t, node.ProfileWAN, hostileNodes)
@@ -173,7 +173,7 @@ func floodWithReaders(t *testing.T, lasts time.Duration) {
 	memory.limited(hostileGrowth, lasts)
 }
 
-// endure has the nodes write while they are attacked for so long, and checks what that has cost.
+// endure keeps the nodes writing during an attack of the given duration, and checks its cost.
 func (n besieged) endure(lasts time.Duration) {
 	t := n.t
 	program := n.buildHostile()
@@ -218,16 +218,16 @@ func (n testNet) buildHostile() string {
 	return program
 }
 
-// attack is the hostile program at work, once at each site.
+// attack is the set of running hostile programs, one per site.
 type attack []*attacker
 
 type attacker struct {
 	out, errs bytes.Buffer
 	ended     chan struct{} // closed when the program has ended
-	err       error         // how; valid when ended is closed
+	err       error         // exit status; valid once ended is closed
 }
 
-// attack has all nodes attacked for so long.
+// attack starts attacking all nodes for the duration lasts.
 func (n besieged) attack(program string, lasts time.Duration, flags ...string) (all attack) {
 	n.t.Helper()
 	args := []string{"-n", "19", program, "-network", n.l.network(), "-for", lasts.String(),
@@ -242,15 +242,15 @@ func (n besieged) attack(program string, lasts time.Duration, flags ...string) (
 			defer close(a.ended)
 			a.err = cmd.Wait()
 		}()
-		n.t.Cleanup(func() { <-a.ended }) // the test's context has ended before
+		n.t.Cleanup(func() { <-a.ended }) // the test's context is already cancelled by then
 		yieldToOthers(n.t, cmd.Process.Pid)
 		all = append(all, a)
 	}
 	return all
 }
 
-// yieldToOthers leaves the session that a process leads the time that others don't want: attackers elsewhere would have processors of
-// their own. Where Linux shares them out among sessions first, a process's niceness counts only within its own.
+// yieldToOthers gives the session of the process leader the lowest CPU priority, because real attackers would use their
+// own CPUs. With autogroup scheduling, a process's nice value counts only within its session.
 func yieldToOthers(t testing.TB, leader int) {
 	t.Helper()
 	err := os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", leader), []byte("19"), 0)
@@ -270,7 +270,8 @@ func (all attack) goesOn() bool {
 	return false
 }
 
-// show shows what the attackers did, who have gone. An assault that never got a connection has proved nothing.
+// show logs the reports of the finished attackers. It requires that every assault connected, because it has tested
+// nothing otherwise.
 func (all attack) show(t testing.TB) {
 	t.Helper()
 	connected := map[string]int{} // identities, by assault
@@ -297,13 +298,13 @@ func (all attack) show(t testing.TB) {
 	}
 }
 
-// memoryWatch is how large the nodes are, look by look.
+// memoryWatch samples the memory usage of the nodes.
 type memoryWatch struct {
 	n     testNet
 	names []string
 	began time.Time
-	looks []map[string]int // KiB by name, the first before the attack
-	own   map[string]int   // KiB of the last look, by name, that came from no file
+	looks []map[string]int // samples in KiB by node name; the first is from before the attack
+	own   map[string]int   // KiB of anonymous memory in the last sample, by node name
 	peaks map[string]*privatePeak
 	table strings.Builder
 }
@@ -320,7 +321,7 @@ func (n testNet) watchMemory() *memoryWatch {
 	return w
 }
 
-// look adds the resident sizes of now to the table.
+// look adds the current resident sizes to the table.
 func (w *memoryWatch) look(when string) {
 	w.n.t.Helper()
 	now := map[string]int{}
@@ -341,8 +342,8 @@ func (w *memoryWatch) print() {
 	w.n.t.Logf("resident MiB of %v:\n%s", w.names, &w.table)
 }
 
-// limited holds what the nodes have grown by against the limits. While they are attacked they do not shrink: but who cycles names,
-// keys and identities for longer must not take more of it.
+// limited checks the nodes' memory growth against the limits. Memory need not shrink during an attack, but it must
+// level off however long the attacker cycles through names, keys and identities.
 func (w *memoryWatch) limited(growth int, lasts time.Duration) {
 	w.n.t.Helper()
 	for name, peak := range w.peaks {
@@ -360,15 +361,15 @@ func (w *memoryWatch) limited(growth int, lasts time.Duration) {
 		for _, look := range attacked {
 			sizes = append(sizes, look[name])
 		}
-		// The owners of a flood take five minutes or six to fill the room that there is. Quarters are compared by what is usual: the
-		// largest size may be that of a moment before memory was freed.
+		// A flood of owners takes five or six minutes to fill the memory budget. Compare the medians of the last two
+		// quarters, because a maximum may come from just before memory was freed.
 		half, last := len(sizes)/2, len(sizes)*3/4
 		assert.LessOrEqual(w.n.t, median(sizes[last:])*20, median(sizes[half:last])*21, "%s grew in the last quarter: KiB, times 20", name)
 	}
 }
 
-// back waits until every node is as small again as it was with before KiB of its own, or its time is over. What else is resident are
-// parts of files, most of them the program's: the kernel reads them when they are needed, and drops them when it likes.
+// back waits, for at most the duration most, until every node's anonymous memory is back near its value in before. It
+// ignores file-backed pages, mostly the program's own, which the kernel loads and drops as it sees fit.
 func (w *memoryWatch) back(before map[string]int, most time.Duration) {
 	w.n.t.Helper()
 	ended := time.Now()

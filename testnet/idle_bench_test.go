@@ -19,12 +19,13 @@ import (
 
 const (
 	idleNodes = 5
-	idleFor   = 30 * time.Second // for which they are looked at
+	idleFor   = 30 * time.Second // duration of the measurement
 )
 
-// BenchmarkIdle is what one of five idle nodes costs, among so many members: resident memory, of the largest, and processor time.
-// The other members are signed state without a process, and not missed before the benchmark ends. So what relaying their beats would
-// cost is left out: the budget for that is spent from 15 members on, however many there are.
+// BenchmarkIdle measures the CPU time and the largest resident memory of five idle nodes, for various numbers of
+// members. The other members are signed state without a process, and are not suspected before the benchmark ends. The
+// cost of relaying their beats is therefore left out, but it reaches its budget at 15 members and does not grow
+// further.
 func BenchmarkIdle(b *testing.B) {
 	for _, members := range []int{idleNodes, 1000, 10_000} {
 		b.Run(fmt.Sprint(members), func(b *testing.B) {
@@ -52,14 +53,14 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-// awaitAlive returns when so many members are alive to every node.
+// awaitAlive waits until every node sees the given number of live members.
 func (n testNet) awaitAlive(alive int) {
 	for _, name := range n.names() {
 		n.until(n.within(soon), name, "all to be alive", func(s api.Status) bool { return s.Members.Alive == alive })
 	}
 }
 
-// farMembers are the copies on members of so many new identities.
+// farMembers returns store writes with the state on members of count new identities.
 func (n testNet) farMembers(count int) (copies []store.Write) {
 	state := gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: n.l.network(), Topic: wire.Members}))
 	now := time.Now()
@@ -80,7 +81,7 @@ func (n testNet) farMembers(count int) (copies []store.Write) {
 	return copies
 }
 
-// restartWith has every node find the copies on its disk.
+// restartWith restarts every node with the copies added to its store.
 func (n testNet) restartWith(copies []store.Write) {
 	for _, name := range n.names() {
 		n.terminate(name)

@@ -19,14 +19,14 @@ import (
 // labPort is the port of profiles lan and wan, the same on all hosts.
 const labPort = 4747
 
-// labNet is a testnet whose node nX is on host X-1 of a lab: for what loopback cannot show.
+// labNet is a testnet whose node nX runs on host X-1 of a lab, for tests that need more than loopback.
 type labNet struct {
 	testNet
 	lab   *lab.Lab
 	flags func(host int) []string
 }
 
-// newLab is a lab of public hosts, and one behind each of the NATs. The test is skipped where there can be none.
+// newLab creates a lab with public hosts, and one host behind each NAT. It skips the test if labs are unavailable.
 func newLab(t testing.TB, public int, nats ...lab.NAT) *lab.Lab {
 	t.Helper()
 	if testing.Short() {
@@ -48,7 +48,7 @@ func newLab(t testing.TB, public int, nats ...lab.NAT) *lab.Lab {
 	return l
 }
 
-// upLab starts a node with these flags on each host, and returns when all agree.
+// upLab starts a node with these flags on each host, and waits until all agree.
 func upLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNet {
 	t.Helper()
 	n := startLab(t, hosts, flags)
@@ -68,7 +68,7 @@ func planLab(t testing.TB, hosts *lab.Lab) (testNet, plan) {
 	return testNet{t, o, l}, p
 }
 
-// startLab starts a node with these flags on each host, and returns when all are ready.
+// startLab starts a node with these flags on each host, and waits until all are ready.
 func startLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNet {
 	t.Helper()
 	planned, p := planLab(t, hosts)
@@ -82,7 +82,7 @@ func startLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNe
 	return n
 }
 
-// upLAN is a node with the defaults on each of some public hosts.
+// upLAN starts a node with the default profile on each of the given number of public hosts.
 func upLAN(t testing.TB, hosts int) labNet {
 	t.Helper()
 	return upLANOf(t, node.ProfileLAN, hosts)
@@ -105,7 +105,7 @@ func (n labNet) start(ctx context.Context, p plan) {
 	require.NoError(n.t, n.l.save(p))
 }
 
-// run starts node i and returns when it is ready. All but the first bootstrap through that.
+// run starts node i and waits until it is ready. All other nodes bootstrap from the first.
 func (n labNet) run(ctx context.Context, p plan, i int) error {
 	c, err := n.spawn(p, i)
 	if err != nil {
@@ -123,7 +123,7 @@ func (n labNet) spawn(p plan, i int) (*child, error) {
 	return n.l.spawnBy(func(cmd *exec.Cmd) error { return n.lab.Start(i, cmd) }, p.Nodes[i], bootstrap, n.flags(i)...)
 }
 
-// addrs are where others dial node i: by QUIC, and by TCP.
+// addrs returns the QUIC and TCP addresses of node i.
 func (n labNet) addrs(p plan, i int) []string { return labAddrs(n.lab.Addr(i), p.Nodes[i].ID) }
 
 func labAddrs(ip netip.Addr, id string) (addrs []string) {

@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// Who is alive, as real processes on hosts of their own see it.
+// These tests check failure detection with real processes on separate hosts.
 
 func TestSilentHostIsSuspectThenDead(t *testing.T) {
 	t.Parallel()
@@ -31,7 +31,7 @@ func TestSilentHostIsSuspectThenDead(t *testing.T) {
 	for _, m := range seen {
 		require.True(t, has("suspect", silent)(m), tale(m))
 	}
-	// The silent one has its doubts about all others. When they hear each other again, they are one network.
+	// The silenced node suspects the others in turn. Once the link is restored, they form one network again.
 	n.everywhere(n.within(soon), []string{"n4"}, "n1", "suspect", has("suspect", silent))
 	require.NoError(t, n.lab.Restore(3))
 	n.agree(n.within(soon))
@@ -42,10 +42,10 @@ func TestSilentHostIsSuspectThenDead(t *testing.T) {
 	}
 }
 
-// lossEnv is how long TestTenPercentLossKillsNobody loses packets; default 15s.
+// lossEnv sets the duration of packet loss in TestTenPercentPacketLossCausesNoFalseDeath. The default is 15s.
 const lossEnv = "P2PNODE_TEST_LOSS"
 
-func TestTenPercentLossKillsNobody(t *testing.T) {
+func TestTenPercentPacketLossCausesNoFalseDeath(t *testing.T) {
 	t.Parallel()
 	lossy := 15 * time.Second
 	if text := os.Getenv(lossEnv); text != "" {
@@ -72,9 +72,9 @@ func TestTenPercentLossKillsNobody(t *testing.T) {
 	n.agree(n.within(soon))
 }
 
-// The host's address changes while its node runs, and all write. TestANewAddressIsAdvertisedWithinFifteenSeconds in package node
-// asserts how soon others learn the address, in virtual time.
-func TestMovedHostStaysAMember(t *testing.T) {
+// The host's address changes while its node runs and all nodes write. TestANewAddressIsAdvertisedWithinFifteenSeconds
+// in package node asserts how soon others learn the address, in virtual time.
+func TestNodeStaysAMemberWhenItsAddressChanges(t *testing.T) {
 	t.Parallel()
 	n := upLAN(t, 5)
 	others := n.names("n3")
@@ -112,7 +112,7 @@ func TestHostsThatSwapAddressesKeepTheirIdentities(t *testing.T) {
 	n.agree(n.within(soon))
 }
 
-// follows returns the time when all observers hold a node.addrs of the member that names its host's present address.
+// follows waits until every observer has a node.addrs of member with its host's current address, and returns that time.
 func (n labNet) follows(member string, observers []string, since time.Time) time.Time {
 	n.t.Helper()
 	ctx := n.within(soon)
@@ -141,7 +141,7 @@ func (n labNet) follows(member string, observers []string, since time.Time) time
 	return time.Now()
 }
 
-// names says whether a signed peer record has an address with that IP.
+// names reports whether a signed peer record has an address with the given IP.
 func names(signed []byte, ip netip.Addr) bool {
 	_, untyped, err := record.ConsumeEnvelope(signed, peer.PeerRecordEnvelopeDomain)
 	if err != nil {

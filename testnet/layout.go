@@ -17,8 +17,8 @@ import (
 // layout holds the paths of a testnet. All of them are absolute.
 type layout struct {
 	name   string
-	root   string // of all testnets
-	dir    string // of this one
+	root   string // directory of all testnets
+	dir    string // directory of this testnet
 	binary string
 
 	browsers bool // new nodes get a WebSocket port
@@ -114,16 +114,16 @@ func (l layout) remove() error {
 func (l layout) socket(n string) string {
 	paths, err := node.HomePaths(l.home(n))
 	if err != nil {
-		panic(fmt.Sprintf("testnet: %s: %v", l.home(n), err)) // it is absolute, so nothing can be wrong with it
+		panic(fmt.Sprintf("testnet: %s: %v", l.home(n), err)) // unreachable: the path is absolute
 	}
 	return paths.Socket
 }
 
-// plan is what testnet.json holds: what stays the same while nodes come and go.
+// plan is the content of testnet.json: the facts that persist while nodes stop and restart.
 type plan struct {
 	Nodes  []planned `json:"nodes"`
 	Faults Faults    `json:"faults,omitzero"` // without Paused, which each node's home records
-	Voters int       `json:"-"`               // during Up, the first so many nodes found a consensus group
+	Voters int       `json:"-"`               // during Up, this many of the first nodes found a consensus group
 }
 
 type planned struct {
@@ -135,7 +135,7 @@ type planned struct {
 	WebSocketPort int  `json:"websocket_port,omitempty"` // if not 0, the node listens for browsers too
 }
 
-// address is where the node listens for others, without its id.
+// address returns the node's QUIC listen address, without its ID.
 func (n planned) address() string { return fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", n.Port) }
 
 func (n planned) tcpAddress() string { return fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", n.Port) }
@@ -155,7 +155,7 @@ func (n planned) browserFlags() []string {
 	}
 }
 
-// dialAddress is the address that others bootstrap with.
+// dialAddress returns the address that other nodes bootstrap from.
 func (n planned) dialAddress() string { return n.address() + "/p2p/" + n.ID }
 
 func (l layout) load() (plan, error) {
@@ -203,7 +203,7 @@ func placeError(err error) error {
 		"set P2PNODE_TESTNET_DIR to another directory")
 }
 
-// takenPorts are those of all other testnets in the same root, whether their nodes run or not.
+// takenPorts returns the ports of all other testnets in the same root, whether or not their nodes are running.
 func (l layout) takenPorts() (map[int]bool, error) {
 	files, err := filepath.Glob(filepath.Join(l.root, "*", "testnet.json"))
 	if err != nil {
@@ -217,7 +217,7 @@ func (l layout) takenPorts() (map[int]bool, error) {
 		}
 		p, err := other.load()
 		if err != nil {
-			continue // just being removed, or damaged: then the ports show by being in use
+			continue // being removed, or damaged; its ports are still avoided while they are in use
 		}
 		for _, n := range p.Nodes {
 			taken[n.Port] = true
@@ -255,7 +255,7 @@ func (l layout) processes() ([]process, error) {
 	return running, nil
 }
 
-// nameFlag is " --name NAME", or nothing when that is the default.
+// nameFlag returns " --name NAME", or "" for the default name.
 func (l layout) nameFlag() string {
 	if l.name == DefaultName {
 		return ""
@@ -263,7 +263,7 @@ func (l layout) nameFlag() string {
 	return " --name " + l.name
 }
 
-// environment is this process's without what would configure p2pnode, and with add.
+// environment returns this process's environment without P2PNODE_ variables, followed by add.
 func environment(add ...string) []string {
 	var env []string
 	for _, e := range os.Environ() {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Without its plan nobody could tell that the homes which an interrupted removal leaves are a testnet's.
+// Without the plan, the home directories left by an interrupted removal could not be recognized as a testnet's.
 func TestThePlanOfATestnetIsRemovedLast(t *testing.T) {
 	l := layout{dir: t.TempDir()}
 	require.NoError(t, l.save(plan{}))

@@ -43,7 +43,7 @@ func TestBadSizesAreUsageErrors(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfAllTestnets(t *testing.T) {
+func TestRootDirectoryComesFromHomeOrEnvironment(t *testing.T) {
 	t.Setenv("HOME", "/home/x")
 	t.Setenv("P2PNODE_TESTNET_DIR", "")
 	l, err := Options{}.layout()
@@ -61,7 +61,7 @@ func TestDirectoryOfAllTestnets(t *testing.T) {
 	require.True(t, filepath.IsAbs(l.dir))
 }
 
-func TestPlaceThatCannotBeUsedIsNamedWithTheWayOut(t *testing.T) {
+func TestUnusableDirectoryIsReportedWithAHint(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	o := Options{Dir: file, Binary: "/no/such/program"}
@@ -77,7 +77,7 @@ func TestPlaceThatCannotBeUsedIsNamedWithTheWayOut(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfSomethingElseIsLeftAlone(t *testing.T) {
+func TestDirectoryWithForeignFilesIsNotRemoved(t *testing.T) {
 	for name, files := range map[string][]string{
 		"documents":                 {"README.md"},
 		"homes that a user made":    {"n1/identity.key"},
@@ -103,7 +103,7 @@ func TestDirectoryOfSomethingElseIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestEnvironmentConfiguresNoNode(t *testing.T) {
+func TestNodesDoNotInheritP2PNODEVariables(t *testing.T) {
 	t.Setenv("P2PNODE_NETWORK_NAME", "production")
 	t.Setenv("P2PNODE_HOME", "/precious")
 	t.Setenv("OTHER", "kept")
@@ -118,7 +118,7 @@ func TestEnvironmentConfiguresNoNode(t *testing.T) {
 	require.Equal(t, []string{"P2PNODE_HOME=/mine"}, ours)
 }
 
-func TestUnknownTestnetsAndNodes(t *testing.T) {
+func TestUnknownTestnetOrNodeIsNotFound(t *testing.T) {
 	o := Options{Dir: t.TempDir(), Binary: os.Args[0]}
 	l, err := o.layout()
 	require.NoError(t, err)
@@ -139,7 +139,7 @@ func TestUnknownTestnetsAndNodes(t *testing.T) {
 	requireCode(t, Exec(o, "n1", []string{"no-such-program"}), node.CodeNotFound, node.ExitNotFound)
 }
 
-func TestLocate(t *testing.T) {
+func TestLocateFindsANodeByName(t *testing.T) {
 	o := Options{Dir: t.TempDir()}
 	for _, name := range []string{DefaultName, "b"} {
 		l, err := Options{Name: name, Dir: o.Dir}.layout()
@@ -160,7 +160,7 @@ func TestLocate(t *testing.T) {
 	}
 }
 
-func TestPortsOfOtherTestnetsAreTaken(t *testing.T) {
+func TestPortsOfOtherTestnetsCountAsTaken(t *testing.T) {
 	root := t.TempDir()
 	for name, port := range map[string]int{"a": 20001, "b": 20002} {
 		l := layout{root: root, dir: filepath.Join(root, name)}

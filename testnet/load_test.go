@@ -15,23 +15,23 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// What sources write together, over and over, so that what nodes hold stays as large as it is. A source's share fits its rumors,
-// 20 of them a second of less than 16 KiB, and it comes back to a key after a second: every change is an event everywhere.
+// The sources keep overwriting the same keys, so the state does not grow. Each source's share fits in 20 rumors per
+// second of under 16 KiB, and it rewrites a key only after a second, so every change is an event on every node.
 const (
 	loadSources = 5
-	loadKeys    = 1000 // of each source
-	loadBatch   = 50   // changes of one Write
-	loadRate    = 5000 // changes a second
+	loadKeys    = 1000 // keys per source
+	loadBatch   = 50   // changes per Write
+	loadRate    = 5000 // changes per second, in total
 )
 
-// load is some replicas in this process that write to a testnet.
+// load is a set of in-process replicas that write to a testnet.
 type load struct {
 	t       testing.TB
-	topics  []*replica.Topic // of the sources
+	topics  []*replica.Topic // one per source
 	changes int              // made so far
 }
 
-// newLoad starts sources that are connected to all nodes, and returns when these hold each key.
+// newLoad starts sources that are connected to all nodes, and waits until the nodes have every key.
 func (n testNet) newLoad() *load {
 	n.t.Helper()
 	l := &load{t: n.t}
@@ -74,14 +74,14 @@ func (n testNet) newSource() *replica.Topic {
 	return topic
 }
 
-// loadKey is what the i-th change is of, and who makes it: one batch after the other, each of the next source.
+// loadKey returns the source and the key of change number i. The sources take turns, one batch each.
 func loadKey(i int) (source int, key string) {
 	source = i / loadBatch % loadSources
 	n := i/(loadBatch*loadSources)*loadBatch + i%loadBatch
 	return source, fmt.Sprintf("app/source-%d/key-%03d", source, n%loadKeys)
 }
 
-// loadValue is what the i-th change writes: 32 bytes.
+// loadValue returns the 32-byte value of change number i.
 func loadValue(i int) string { return fmt.Sprintf("%032d", i) }
 
 // write makes n changes at loadRate.
@@ -114,7 +114,7 @@ func (l *load) batch(ctx context.Context) {
 	require.NoError(l.t, err)
 }
 
-// final is what every key holds now.
+// final returns the current value of every key.
 func (l *load) final() map[string]string {
 	values := map[string]string{}
 	for i := l.changes - loadSources*loadKeys; i < l.changes; i++ {
@@ -124,7 +124,7 @@ func (l *load) final() map[string]string {
 	return values
 }
 
-// held returns when the sources and all nodes hold the same.
+// held waits until the sources and all nodes have the same state.
 func (l *load) held(ctx context.Context, n testNet) {
 	l.t.Helper()
 	for _, name := range n.names() {

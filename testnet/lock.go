@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	lockWait = 10 * time.Second // for another command of the same testnet to end
+	lockWait = 10 * time.Second // limit for another command on the same testnet to finish
 	lockPoll = 20 * time.Millisecond
 )
 
@@ -25,7 +25,7 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 	defer cancel()
 	for {
 		err := os.MkdirAll(filepath.Dir(file), 0o700)
-		if err != nil && !errors.Is(err, os.ErrExist) { // it exists: it did, but was removed before it was looked at
+		if err != nil && !errors.Is(err, os.ErrExist) { // ErrExist means that the directory was removed concurrently
 			return nil, placeError(err)
 		}
 		f := flock.New(file, flock.SetPermissions(0o600))
@@ -35,7 +35,7 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 			return nil, node.NewError(node.CodeTestnetRuns, errBusy, "another p2pnode command "+what,
 				"wait until it has ended, or stop that command")
 		case errors.Is(err, os.ErrNotExist):
-			continue // the last holder removed the directory with the file
+			continue // the previous holder removed the file and its directory
 		case errors.As(err, new(*os.PathError)):
 			return nil, placeError(err)
 		case err != nil:
@@ -46,7 +46,7 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 			return func() {
 				_ = os.Remove(file)
 				_ = f.Unlock()
-				_ = os.Remove(filepath.Dir(file)) // fails while anything else is there
+				_ = os.Remove(filepath.Dir(file)) // fails if the directory is not empty
 			}, nil
 		}
 		_ = f.Unlock()

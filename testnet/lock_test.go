@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLockIsOnesAloneAndLeavesNothing(t *testing.T) {
+func TestLockIsExclusiveAndLeavesNoFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	file := filepath.Join(dir, "x.lock")
 	var inside, most int
@@ -26,7 +26,8 @@ func TestLockIsOnesAloneAndLeavesNothing(t *testing.T) {
 				inside++
 				most = max(most, inside)
 				mu.Unlock()
-				// File and directory go and come back while others wait for them: none may get in by that.
+				// The file and its directory are removed and recreated while others wait. That must not let a second
+				// holder in.
 				mu.Lock()
 				inside--
 				mu.Unlock()

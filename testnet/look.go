@@ -15,11 +15,11 @@ import (
 // lookTimeout limits one status query to one node. A busy node on a loaded machine responds in well under a second.
 const lookTimeout = 5 * time.Second
 
-// looksAtOnce bounds how many nodes are asked together.
+// looksAtOnce is the maximum number of nodes that are queried concurrently.
 const looksAtOnce = 8
 
-// look fills in what only the node itself knows: identity, members, fingerprints. An error means that it does not answer yet,
-// or any more.
+// look fills in the fields that come from the node's API: identity, members and fingerprints. It returns an error if
+// the node does not respond.
 func (l layout) look(ctx context.Context, n *Node) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
@@ -73,7 +73,7 @@ func censusOf(members []api.Member, nodes []Node) (c census) {
 	return c
 }
 
-// ready returns nil when the node takes part in its network.
+// ready returns nil if the node's readiness probe succeeds.
 func (l layout) ready(ctx context.Context, n Node) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
@@ -86,7 +86,7 @@ func (l layout) ready(ctx context.Context, n Node) error {
 	return err
 }
 
-// survey looks at all nodes of the plan.
+// survey returns the current state of every node in the plan.
 func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 	nodes := make([]Node, len(p.Nodes))
 	var g errgroup.Group
@@ -112,7 +112,7 @@ func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 	return nodes, nil
 }
 
-// node is what is known of a node without asking it. State is StateSilent when its process lives.
+// node returns what is known about a node without querying it. State is StateSilent if its process is running.
 func (l layout) node(pn planned) Node {
 	n := Node{Name: pn.Name, ID: pn.ID, State: StateKilled, Address: pn.address(), Home: l.home(pn.Name),
 		Network: l.network(), Fingerprints: map[string]string{}}
@@ -128,7 +128,7 @@ func (l layout) node(pn planned) Node {
 	return n
 }
 
-// count sets Agrees: for each node that is up, how many hold the same on every topic.
+// count sets Agrees for each node that is up: the number of nodes that have the same state on every topic.
 func count(nodes []Node) {
 	for i := range nodes {
 		nodes[i].Agrees = 0

@@ -26,7 +26,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
-// helperEnv makes this test binary play another program: one of the helpers below.
+// helperEnv makes this test binary act as one of the helper programs below.
 const helperEnv = "TESTNET_HELPER"
 
 var helpers = map[string]func(args []string) int{
@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testbin.Main(m))
 }
 
-// helpWait lives until SIGTERM.
+// helpWait runs until SIGTERM.
 func helpWait([]string) int {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGTERM)
@@ -57,7 +57,7 @@ func helpWait([]string) int {
 	return 0
 }
 
-// helpStubborn lives until SIGKILL.
+// helpStubborn ignores SIGTERM and runs until SIGKILL.
 func helpStubborn([]string) int {
 	signal.Ignore(syscall.SIGTERM)
 	fmt.Println("waiting")
@@ -66,14 +66,14 @@ func helpStubborn([]string) int {
 	}
 }
 
-// helpFail is a node that ends at once.
+// helpFail imitates a node that fails at startup.
 func helpFail([]string) int {
 	fmt.Fprintln(os.Stderr, "p2pnode: error: the moon is in the wrong phase")
 	return node.ExitConflict
 }
 
-// helpNode is a node as far as its API tells: it agrees with all others, but that the one named by FAKE_ODD holds another
-// state, and FAKE_BLIND sees nobody else. FAKE_MEMBERS is how many it says are alive.
+// helpNode imitates a node's API. All fake nodes agree, except that the one named by FAKE_ODD has a different state,
+// and the one named by FAKE_BLIND sees no other member. FAKE_MEMBERS is the number of live members to report.
 func helpNode(args []string) int {
 	value := func(flag string) string { return args[slices.Index(args, flag)+1] }
 	name := value("--name")
@@ -98,7 +98,7 @@ func helpNode(args []string) int {
 		panic(err)
 	}
 	defer release()
-	os.Remove(paths.Socket) // of the life before
+	os.Remove(paths.Socket) // left by the previous run
 	listener, err := net.Listen("unix", paths.Socket)
 	if err != nil {
 		panic(err)
@@ -115,7 +115,7 @@ func helpNode(args []string) int {
 	return helpWait(nil)
 }
 
-// helpExec is `testnet exec` of the testnet in P2PNODE_TESTNET_DIR.
+// helpExec runs `testnet exec` on the testnet in P2PNODE_TESTNET_DIR.
 func helpExec(args []string) int {
 	os.Unsetenv(helperEnv)
 	err := Exec(Options{}, args[0], args[1:])
@@ -123,7 +123,7 @@ func helpExec(args []string) int {
 	return node.ExitCode(err)
 }
 
-// helpUp is `testnet up` of as many nodes as its argument says, by the program in TESTNET_BINARY.
+// helpUp runs `testnet up` with the number of nodes in its argument, using the program in TESTNET_BINARY.
 func helpUp(args []string) int {
 	os.Setenv(helperEnv, "node")
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -137,7 +137,8 @@ func helpUp(args []string) int {
 	return 0
 }
 
-// fake are options for a testnet of helpers in a directory of its own, which is gone with all processes at the end of t.
+// fake returns the options for a testnet of helper processes in a temporary directory. Both are removed when the test
+// ends.
 func fake(t *testing.T, helper string) Options {
 	t.Helper()
 	t.Setenv(helperEnv, helper)
@@ -164,7 +165,7 @@ func requireNoProcess(t testing.TB, o Options) {
 	require.Equal(t, 1, exitCode(t, err), "processes of %s are left: %s", l.dir, out)
 }
 
-// helperCommand is a helper, not yet started.
+// helperCommand returns the command for a helper, without starting it.
 func helperCommand(t *testing.T, helper string, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -217,7 +218,7 @@ func TestNodesHaveTheRaceDetectorIfTheTestsDo(t *testing.T) {
 	require.Equal(t, testbin.Raced(), slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}))
 }
 
-// command is a program that is interrupted when ctx ends.
+// command returns a command that is interrupted when ctx is done.
 func command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -225,7 +226,7 @@ func command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// exitCode is that of a program that ran; -1 when a signal ended it.
+// exitCode returns the exit code for the error of a finished command, or -1 if a signal killed it.
 func exitCode(t testing.TB, err error) int {
 	t.Helper()
 	if err == nil {

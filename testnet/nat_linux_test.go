@@ -21,8 +21,8 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// Two nodes behind a NAT each, n2 and n3, that know a public node which relays, n1. That has no part in the topic main, so what the
-// two say to each other there they say without it.
+// In these tests, n2 and n3 are each behind a NAT, and know the public relay n1. n1 does not hold the topic main, so it
+// cannot forward their state on that topic.
 
 func upBehind(t *testing.T, left, right lab.NAT) labNet {
 	t.Helper()
@@ -34,7 +34,7 @@ func upIn(t *testing.T, hosts *lab.Lab) labNet {
 	return startLab(t, hosts, apart(t, hosts))
 }
 
-// apart puts the two far from each other, and returns the flags of each node.
+// apart adds latency between n2 and n3, and returns the flags of each node.
 func apart(t *testing.T, hosts *lab.Lab, listen ...string) func(host int) []string {
 	t.Helper()
 	for i := 1; i <= 2; i++ {
@@ -52,7 +52,7 @@ func apart(t *testing.T, hosts *lab.Lab, listen ...string) func(host int) []stri
 	}
 }
 
-func TestNodesBehindConesConnectDirectly(t *testing.T) {
+func TestNodesBehindConeNATsConnectDirectly(t *testing.T) {
 	t.Parallel()
 	for transport, listen := range map[string]string{
 		"tcp":     fmt.Sprintf("/ip4/0.0.0.0/tcp/%d", labPort),
@@ -66,8 +66,8 @@ func TestNodesBehindConesConnectDirectly(t *testing.T) {
 			require.NoError(t, n.run(n.within(soon), p, 0))
 			require.NoError(t, n.run(n.within(soon), p, 1))
 			require.NoError(t, n.l.save(p))
-			n.becomes(n.within(soon), "n2", "n1", "alive") // so whoever has no name is n3
-			n3, err := n.spawn(p, 2)                       // n2 is watched from before their first contact
+			n.becomes(n.within(soon), "n2", "n1", "alive") // so that any unnamed peer is n3
+			n3, err := n.spawn(p, 2)                       // start watching n2 before its first contact with n3
 			require.NoError(t, err)
 			var relayed, direct time.Time
 			n.poll(n.within(soon), "n2 and n3 to be connected directly", func() (any, bool) {
@@ -88,8 +88,9 @@ func TestNodesBehindConesConnectDirectly(t *testing.T) {
 	}
 }
 
-// A node that is told that nobody reaches it asks for a place at a relay at once; else it has to find out.
-func TestWhoIsBehindANATGetsAPlaceAtARelay(t *testing.T) {
+// A node that is configured as unreachable requests a relay reservation immediately. Otherwise it must first detect
+// that it is unreachable.
+func TestNodeBehindANATGetsARelayReservation(t *testing.T) {
 	t.Parallel()
 	for _, relay := range []string{"only", "auto"} {
 		t.Run(relay, func(t *testing.T) {
@@ -113,8 +114,8 @@ func TestWhoIsBehindANATGetsAPlaceAtARelay(t *testing.T) {
 	}
 }
 
-// Nodes ask by AutoNAT v2; a libp2p program with its defaults knows only v1.
-func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
+// Nodes use AutoNAT v2, but a libp2p program with the default options supports only v1.
+func TestRelayServesAutoNATv1ToOtherPrograms(t *testing.T) {
 	t.Parallel()
 	const public, hidden = 1, 2
 	hosts := newLab(t, 2, lab.Cone)
@@ -130,7 +131,7 @@ func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
 		h, err := libp2p.New(libp2p.NoListenAddrs)
 		require.NoError(t, err)
 		defer h.Close()
-		// QUIC dials from the socket at which it listens, and that stays where it was made.
+		// QUIC dials from its listening socket, which stays in the namespace where it was created.
 		require.NoError(t, hosts.Do(host, func() { err = h.Network().Listen(at(netip.IPv4Unspecified())...) }))
 		require.NoError(t, err)
 		require.NoError(t, h.Connect(n.within(soon), peer.AddrInfo{ID: relay, Addrs: at(hosts.Addr(0))}))
@@ -142,7 +143,7 @@ func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
 	require.True(t, autonat.IsDialError(err), "%v", err)
 }
 
-// P2PNODE_TEST_RELAYED is for how long; a stranger's relay would end the connection after 2m.
+// P2PNODE_TEST_RELAYED sets the duration. A relay with libp2p's default limits would close the connection after 2m.
 func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
 	t.Parallel()
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_RELAYED"), "5s"))
@@ -151,12 +152,12 @@ func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
 	n.staysRelayed(lasts)
 }
 
-func TestWhoIsRelayedTriesAgainToConnectDirectly(t *testing.T) {
+func TestRelayedNodesRetryConnectingDirectly(t *testing.T) {
 	t.Parallel()
 	hosts := newLab(t, 1, lab.Cone, lab.Cone)
 	require.NoError(t, hosts.Partition([]int{1}, []int{2}))
 	n := upIn(t, hosts)
-	n.staysRelayed(20 * time.Second) // the first tries have failed
+	n.staysRelayed(20 * time.Second) // by now the first hole punches have failed
 	require.NoError(t, hosts.Partition())
 	n.poll(n.within(soon), "n2 and n3 to be connected directly", func() (any, bool) {
 		paths := n.paths("n2", "n3")
@@ -165,7 +166,8 @@ func TestWhoIsRelayedTriesAgainToConnectDirectly(t *testing.T) {
 	n.exchange()
 }
 
-// staysRelayed sees to it that the two are connected through the relay alone for so long, and hear each other.
+// staysRelayed requires that, for the duration lasts, n2 and n3 are connected only through the relay and receive each
+// other's writes.
 func (n labNet) staysRelayed(lasts time.Duration) {
 	n.t.Helper()
 	n.exchange()
@@ -182,8 +184,8 @@ func (n labNet) staysRelayed(lasts time.Duration) {
 	}
 }
 
-// No hole can be punched to n3, so it can only have dialled the port that n2's router forwards.
-func TestARouterForwardsAPortToTheNodeThatAsks(t *testing.T) {
+// Hole punching cannot reach n3, so a direct connection means that n3 dialled the port that n2's gateway forwards.
+func TestNodeGetsAPortMappingFromItsGateway(t *testing.T) {
 	t.Parallel()
 	n := upBehind(t, lab.UPnP, lab.Symmetric)
 	began := time.Now()
@@ -195,8 +197,9 @@ func TestARouterForwardsAPortToTheNodeThatAsks(t *testing.T) {
 	n.exchange()
 }
 
-// libp2p tries an address at which four others have seen a host, and the node tells it once one of them has dialled it back.
-func TestAPortThatIsForwardedByHandIsFoundOut(t *testing.T) {
+// libp2p considers an address once four peers have observed it, and the node advertises it once one of them has dialled
+// it back.
+func TestManuallyForwardedPortIsDetected(t *testing.T) {
 	t.Parallel()
 	const behind = 4
 	hosts := newLab(t, behind, lab.Forwarded)
@@ -208,8 +211,8 @@ func TestAPortThatIsForwardedByHandIsFoundOut(t *testing.T) {
 	})
 }
 
-// The router gets another address, as many at home do each night, and forgets its mappings, while all write.
-func TestWhoIsBehindAMovedRouterStaysAMember(t *testing.T) {
+// While all nodes write, the gateway gets a new address and loses its mappings, as many home gateways do every night.
+func TestNodeStaysAMemberWhenItsNATChangesAddress(t *testing.T) {
 	t.Parallel()
 	hosts := newLab(t, 2, lab.Cone, lab.Cone)
 	n := upLab(t, hosts, func(host int) []string {
@@ -248,14 +251,14 @@ func TestHolePunchingUsesTheNewAddressOfANAT(t *testing.T) {
 	n.exchange()
 }
 
-func TestWhereUDPIsBlockedTCPServes(t *testing.T) {
+func TestNodeUsesTCPIfUDPIsBlocked(t *testing.T) {
 	t.Parallel()
 	n := upBehind(t, lab.Blocked, lab.Cone)
 	n.exchange()
 	require.Equal(t, []string{"direct tcp"}, n.paths("n2", "n1"))
 }
 
-// exchange has each of the two see what the other writes.
+// exchange makes n2 and n3 each write a key, and waits until the other has it.
 func (n labNet) exchange() {
 	n.t.Helper()
 	now := fmt.Sprint(time.Now())
@@ -265,7 +268,7 @@ func (n labNet) exchange() {
 	n.sees(n.within(soon), "n2", "app/of-n3", now)
 }
 
-// paths is how a node is connected to another: "direct tcp", "relay quic-v1"...
+// paths describes the connections from one node to another, such as "direct tcp" or "relay quic-v1".
 func (n testNet) paths(name, other string) (paths []string) {
 	n.t.Helper()
 	peers, err := n.client(name).Peers(context.Background())

@@ -18,7 +18,8 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// faultNet is a lab on whose host X-1 node nX of profile wan is started when it is wanted, with what is wrong there.
+// faultNet is a lab in which node nX, with the profile wan, is started on demand on host X-1, each with its own network
+// problem.
 type faultNet struct {
 	testNet
 	lab  *lab.Lab
@@ -37,7 +38,7 @@ func newFaultNet(t *testing.T, hosts *lab.Lab) *faultNet {
 	return n
 }
 
-// start starts the node of a host and returns its name when it takes part.
+// start starts the node on a host, waits until it is ready, and returns its name.
 func (n *faultNet) start(t *testing.T, host int, bootstrap []string, flags ...string) (name string) {
 	t.Helper()
 	return n.awaitReady(t, host, n.spawn(t, host, bootstrap, flags...))
@@ -60,13 +61,13 @@ func (n *faultNet) awaitReady(t *testing.T, host int, c *child) (name string) {
 	return c.name
 }
 
-// settings are the text of the config.toml of a host's node.
+// settings writes text as the config.toml of a host's node.
 func (n *faultNet) settings(t *testing.T, host int, text string) {
 	t.Helper()
 	require.NoError(t, os.WriteFile(filepath.Join(n.l.home(n.plan.Nodes[host].Name), "config.toml"), []byte(text), 0o600))
 }
 
-// addresses are those of the node of a public host.
+// addresses returns the addresses of the node on a public host.
 func (n *faultNet) addresses(host int) (addrs []string) {
 	for _, transport := range []string{"udp/%d/quic-v1", "tcp/%d"} {
 		addrs = append(addrs, fmt.Sprintf("/ip4/%s/"+transport+"/p2p/%s", n.lab.Addr(host), labPort, n.plan.Nodes[host].ID))
@@ -74,7 +75,7 @@ func (n *faultNet) addresses(host int) (addrs []string) {
 	return addrs
 }
 
-// check is `p2pnode netcheck --json` at a node.
+// check runs `p2pnode netcheck --json` against a node.
 func (n *faultNet) check(t *testing.T, name string, args ...string) (c node.Netcheck, exit int) {
 	t.Helper()
 	out, exit := n.run(name, "", append([]string{"netcheck", "--json"}, args...)...)
@@ -83,7 +84,7 @@ func (n *faultNet) check(t *testing.T, name string, args ...string) (c node.Netc
 	return c, exit
 }
 
-// placed returns the name of a node once it has a place at a relay.
+// placed waits until a node has a relay reservation, and returns its name.
 func (n *faultNet) placed(t *testing.T, name string) string {
 	t.Helper()
 	n.until(n.within(soon), name, "a place at a relay", func(s api.Status) bool {
@@ -92,7 +93,7 @@ func (n *faultNet) placed(t *testing.T, name string) string {
 	return name
 }
 
-// shut has the firewall of a host let in only what belongs to connections that it made.
+// shut installs a firewall on a host that admits only packets of outbound connections.
 func (n *faultNet) shut(t *testing.T, host int) {
 	t.Helper()
 	cmd := exec.Command("nft", "-f", "-")
@@ -115,7 +116,7 @@ const (
 	hostWell
 	hostShut
 	hostAnnounce
-	hostFull // a relay with one place, and another bootstrap peer than the others'
+	hostFull // a relay with room for one reservation, and a separate bootstrap peer
 	hostFiller
 	hostClock
 	hostBlocked
@@ -145,7 +146,7 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 	})
 	t.Run("inbound connections are blocked", func(t *testing.T) {
 		n.shut(t, hostShut)
-		c, _ := n.check(t, n.start(t, hostShut, known)) // exit code 0 as soon as it has a place at the relay
+		c, _ := n.check(t, n.start(t, hostShut, known)) // exits with 0 once it has a relay reservation
 		require.Equal(t, node.CodeInboundBlocked, c.Cause)
 	})
 	t.Run("the NAT is symmetric", func(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// partitionEnv is how long TestHalvesThatWroteBecomeOneAgain parts them; default 10s. After some 35 s libp2p has closed all
-// connections between them.
+// partitionEnv sets the duration of the partition in TestPartitionedHalvesConvergeAfterBothWrote. The default is 10s. After about
+// 35 s, libp2p has closed all connections across it.
 const partitionEnv = "P2PNODE_TEST_PARTITION"
 
-func TestHalvesThatWroteBecomeOneAgain(t *testing.T) {
+func TestPartitionedHalvesConvergeAfterBothWrote(t *testing.T) {
 	t.Parallel()
 	parted := 10 * time.Second
 	if text := os.Getenv(partitionEnv); text != "" {
@@ -25,13 +25,14 @@ func TestHalvesThatWroteBecomeOneAgain(t *testing.T) {
 		parted, err = time.ParseDuration(text)
 		require.NoError(t, err)
 	}
-	n := upLANOf(t, node.ProfileWAN, 6) // no mDNS: nodes find others only through those that they know
+	n := upLANOf(t, node.ProfileWAN, 6) // without mDNS, nodes find each other only through known peers
 	writers := newWriters(n.lab.Hosts())
 	n.write(writers, n.names(), 2*time.Second)
 	n.agree(n.within(soon))
-	n.kept(writers) // also what was under way at the end
+	n.kept(writers) // including writes that were in progress at the end
 
-	// Four writers go on at a node of the other half: they change and delete what that half can hear nothing of.
+	// Four writers move to a node in the other half, where they change and delete keys without their original half
+	// knowing.
 	require.NoError(t, n.lab.Partition([]int{0, 1, 2}, []int{3, 4, 5}))
 	n.write(writers, []string{"n4", "n5", "n3", "n1", "n2", "n6"}, parted)
 	n.set("n1", "app/both", "left")
@@ -63,16 +64,16 @@ func (n testNet) kept(writers []*writer) {
 	}
 }
 
-// writePause is that of a writer between two writes.
+// writePause is the delay between two writes of a writer.
 const writePause = 20 * time.Millisecond
 
-// write has each writer write at its node for d.
+// write runs each writer against its node for d.
 func (n testNet) write(writers []*writer, nodes []string, d time.Duration) {
 	n.t.Helper()
 	require.NoError(n.t, n.startWriting(writers, nodes, d)())
 }
 
-// startWriting is write for a test that does other things meanwhile, and then waits for the end.
+// startWriting is like write, but runs in the background. wait waits for it to finish.
 func (n testNet) startWriting(writers []*writer, nodes []string, d time.Duration) (wait func() error) {
 	n.t.Helper()
 	ctx := n.within(d)
@@ -91,7 +92,7 @@ func (n testNet) startWriting(writers []*writer, nodes []string, d time.Duration
 	return g.Wait
 }
 
-// holds is what a node holds under app/.
+// holds returns a node's entries under app/.
 func (n testNet) holds(name string) map[string]gossipstate.Entry {
 	n.t.Helper()
 	values, err := n.client(name).List(n.within(soon), api.ListOptions{Prefix: "app/"})

@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
-func TestFreePorts(t *testing.T) {
+func TestFreePortsSkipsPortsThatAreTaken(t *testing.T) {
 	root := layout{root: t.TempDir()}
 	porttest.ReserveForTestnets(t, root.root)
 	lowest, highest, err := root.portRange()

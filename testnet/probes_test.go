@@ -15,7 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// replicas are processes that an orchestrator starts: with identities and addresses that are known before, and probes on.
+// replicas are processes started as an orchestrator would: with identities and addresses known in advance, and with
+// probes enabled.
 type replicas struct {
 	t     *testing.T
 	o     Options
@@ -24,8 +25,8 @@ type replicas struct {
 	addrs []string // with /p2p/
 
 	mu     sync.Mutex
-	lived  map[string]bool // /livez has answered ok
-	faults []string        // times that it did not after that
+	lived  map[string]bool // /livez has succeeded at least once
+	faults []string        // /livez failures after a first success
 }
 
 func newReplicas(t *testing.T, n int) *replicas {
@@ -70,7 +71,7 @@ func (r *replicas) start(i int, bootstrap ...string) *api.Client {
 	return client
 }
 
-// probe asks /livez again and again. Once it has answered, it has to go on: an orchestrator would kill the process.
+// probe polls /livez. After its first success it must never fail, or an orchestrator would kill the process.
 func (r *replicas) probe(ctx context.Context, c *child, client *api.Client) {
 	tick := time.NewTicker(pollReady)
 	defer tick.Stop()
@@ -95,7 +96,7 @@ func (r *replicas) probe(ctx context.Context, c *child, client *api.Client) {
 	}
 }
 
-// await asks /readyz until it answers as wanted.
+// await polls /readyz until wanted accepts the response.
 func (r *replicas) await(client *api.Client, what string, wanted func(api.Health, error) bool) {
 	r.t.Helper()
 	var h api.Health
@@ -113,7 +114,7 @@ func (r *replicas) ready(clients ...*api.Client) {
 	}
 }
 
-// neverKilled is that no liveness probe failed, whatever the network was like.
+// neverKilled requires that all n replicas became live, and that no liveness probe failed afterwards.
 func (r *replicas) neverKilled(n int) {
 	r.t.Helper()
 	require.Eventually(r.t, func() bool { // a node can be ready before its first liveness probe has returned
@@ -126,7 +127,7 @@ func (r *replicas) neverKilled(n int) {
 	require.Empty(r.t, r.faults)
 }
 
-// healthy is what the HEALTHCHECK of an image runs.
+// healthy runs the command of the image's HEALTHCHECK against replica i, and requires success.
 func (r *replicas) healthy(i int) {
 	r.t.Helper()
 	cmd := command(r.t.Context(), r.l.binary, "health", "--home", r.l.home(r.p.Nodes[i].Name))
@@ -135,12 +136,12 @@ func (r *replicas) healthy(i int) {
 	require.Equal(r.t, node.ExitOK, exitCode(r.t, err), "%s", out)
 }
 
-func TestThreeReplicasThatNameEachOtherBecomeReadyInParallel(t *testing.T) {
+func TestThreeReplicasThatBootstrapFromEachOtherBecomeReady(t *testing.T) {
 	t.Parallel()
 	r := newReplicas(t, 3)
 	var clients []*api.Client
 	for i := range r.p.Nodes {
-		clients = append(clients, r.start(i, r.addrs...)) // its own address too: they are configured alike
+		clients = append(clients, r.start(i, r.addrs...)) // including its own address, as all replicas have the same configuration
 	}
 	r.ready(clients...)
 	r.neverKilled(3)
@@ -155,7 +156,7 @@ func TestThreeReplicasBecomeReadyWhicheverStartsFirst(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			r := newReplicas(t, 3)
 			first := r.start(order[0], r.addrs...)
-			alone := false // ready though nobody is there to sync with, and it is not said to be the first
+			alone := false // set if it becomes ready with no peer to sync with, although it is not the designated first node
 			r.await(first, "running, but not ready", func(h api.Health, err error) bool {
 				alone = alone || err == nil
 				return slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Name == "sync" && c.Status == node.CheckFail })
@@ -170,7 +171,7 @@ func TestThreeReplicasBecomeReadyWhicheverStartsFirst(t *testing.T) {
 	}
 }
 
-func TestReplicasThatWaitForOneAnotherNeedOneThatIsTheFirst(t *testing.T) {
+func TestReplicasStartedInOrderBecomeReadyWithADesignatedFirstNode(t *testing.T) {
 	t.Parallel()
 	r := newReplicas(t, 3)
 	first := r.start(0, r.addrs[0]) // the only bootstrap peer is itself

@@ -22,7 +22,7 @@ import (
 
 const (
 	pollProcess = 5 * time.Millisecond // testing a lock costs tens of microseconds
-	killWait    = 5 * time.Second      // after SIGKILL; longer only when the kernel itself hangs
+	killWait    = 5 * time.Second      // after SIGKILL; exceeded only if the kernel hangs
 	pidWait     = 5 * time.Second      // for the pid of a process that is starting (guess)
 )
 
@@ -136,7 +136,7 @@ func (p process) signal(sig syscall.Signal) error {
 	return h.Signal(sig)
 }
 
-// gone returns when the process has ended, or ctx.
+// gone waits until the process has exited or ctx is done.
 func (p process) gone(ctx context.Context) error {
 	tick := time.NewTicker(pollProcess)
 	defer tick.Stop()
@@ -150,8 +150,8 @@ func (p process) gone(ctx context.Context) error {
 	return nil
 }
 
-// stop ends all of ps together: SIGTERM, then SIGKILL for those that live after grace or when ctx ends. It returns how many
-// had been alive.
+// stop sends SIGTERM to all of ps, and SIGKILL to those still running after grace or when ctx is done. It returns how
+// many were running.
 func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 	ps = slices.DeleteFunc(slices.Clone(ps), func(p process) bool { return !p.alive() })
 	for _, p := range ps {
@@ -172,7 +172,7 @@ func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 	return len(ps), nil
 }
 
-// kill ends p by SIGKILL and returns when it is gone.
+// kill sends SIGKILL to p and waits for it to exit.
 func kill(p process) error {
 	if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("kill process %d: %w", p.pid, err)
@@ -185,7 +185,7 @@ func kill(p process) error {
 	return nil
 }
 
-// writeFile replaces file by data in one step.
+// writeFile atomically replaces the contents of file with data.
 func writeFile(file string, data []byte) error {
 	tmp := file + ".tmp"
 	if err := os.WriteFile(tmp, data, 0o600); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-func TestEndedProcessIsNotAliveEvenBeforeItsParentKnows(t *testing.T) {
+func TestExitedProcessIsNotAliveEvenBeforeItIsReaped(t *testing.T) {
 	home := t.TempDir()
 	pid, err := createPIDFile(home)
 	require.NoError(t, err)
@@ -34,7 +34,7 @@ func TestEndedProcessIsNotAliveEvenBeforeItsParentKnows(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrProcessDone)
 }
 
-func TestStop(t *testing.T) {
+func TestStopEndsProcessesEvenIfTheyIgnoreSIGTERM(t *testing.T) {
 	polite, stubborn := startHelper(t, "wait"), startHelper(t, "stubborn")
 	gone := startHelper(t, "wait")
 	require.NoError(t, kill(gone))

@@ -12,10 +12,10 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Networks of each profile, of which each node is given one address: that of the first.
+// In each profile, every node is given only the address of the first node.
 func TestEveryProfileFormsANetworkThatOutlivesItsFirstNode(t *testing.T) {
 	t.Parallel()
-	real(t) // compiles p2pnode, so that it counts for none of them
+	real(t) // compile p2pnode first, so that no subtest is charged for it
 	for profile, start := range map[string]func(t *testing.T, n int) testNet{
 		node.ProfileLocal: func(t *testing.T, n int) testNet { return up(t, n) },
 		node.ProfileLAN:   func(t *testing.T, n int) testNet { return upLANOf(t, node.ProfileLAN, n).testNet },
@@ -42,7 +42,8 @@ func TestEveryProfileFormsANetworkThatOutlivesItsFirstNode(t *testing.T) {
 	}
 }
 
-// linked returns when the nodes are one component, with at least so many direct connections to each other on average.
+// linked waits until the nodes form one connected component, with at least the given average number of direct
+// connections.
 func (n testNet) linked(ctx context.Context, nodes []string, average int) {
 	n.t.Helper()
 	n.poll(ctx, fmt.Sprintf("%v to be linked", nodes), func() (any, bool) {

@@ -21,7 +21,7 @@ import (
 
 // The nodes of these tests are real p2pnode processes.
 
-// testNet is a testnet that is up.
+// testNet is a running testnet.
 type testNet struct {
 	t testing.TB
 	o Options
@@ -46,7 +46,7 @@ func upWith(t testing.TB, o Options, n int) testNet {
 	return tn
 }
 
-// dump shows the logs of a test that failed.
+// dump logs the output of all nodes, for a failed test.
 func (n testNet) dump() {
 	p, err := n.l.load()
 	if err != nil {
@@ -59,7 +59,7 @@ func (n testNet) dump() {
 	}
 }
 
-// within is a context that ends after d of a slow machine's time.
+// within returns a context that times out after d, which must allow for a slow machine.
 func (n testNet) within(d time.Duration) context.Context {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), d)
@@ -77,7 +77,7 @@ func (n testNet) client(name string) *api.Client {
 	return c
 }
 
-// run is `p2pnode ARGS` at a node; it returns standard output and exit code.
+// run runs `p2pnode ARGS` against a node, and returns its standard output and exit code.
 func (n testNet) run(name, stdin string, args ...string) (string, int) {
 	n.t.Helper()
 	argv := append([]string{"testnet", "exec", "--name", n.l.name, name, "--", "p2pnode"}, args...)
@@ -88,7 +88,7 @@ func (n testNet) run(name, stdin string, args ...string) (string, int) {
 	return string(out), exitCode(n.t, err)
 }
 
-// agree returns when all nodes of the testnet see each other alive and hold the same.
+// agree waits until all nodes see each other alive and have the same state.
 func (n testNet) agree(ctx context.Context) {
 	n.t.Helper()
 	p, err := n.l.load()
@@ -97,7 +97,7 @@ func (n testNet) agree(ctx context.Context) {
 	require.NoError(n.t, err)
 }
 
-// sees returns when node name holds key = value.
+// sees waits until the node name has key set to value.
 func (n testNet) sees(ctx context.Context, name, key, value string) {
 	n.t.Helper()
 	var last string
@@ -112,7 +112,7 @@ func (n testNet) sees(ctx context.Context, name, key, value string) {
 	n.t.Fatalf("%s holds %s = %q, not %q", name, key, last, value)
 }
 
-// becomes returns when node name sees the member with this status.
+// becomes waits until the node name sees member with the given status.
 func (n testNet) becomes(ctx context.Context, name, member, status string) {
 	n.t.Helper()
 	c := n.client(name)
@@ -122,7 +122,7 @@ func (n testNet) becomes(ctx context.Context, name, member, status string) {
 	})
 }
 
-// poll returns when ok; what it waits for and saw last is for the failure.
+// poll waits until ok reports done. On a timeout, the failure message includes what and the last value seen.
 func (n testNet) poll(ctx context.Context, what string, ok func() (saw any, done bool)) {
 	n.t.Helper()
 	tick := time.NewTicker(pollAgreement)
@@ -140,7 +140,7 @@ func (n testNet) poll(ctx context.Context, what string, ok func() (saw any, done
 	}
 }
 
-// record collects what node name sees the member become, until stop returns it.
+// record collects the statuses that the node name reports for member. stop ends that and returns them.
 func (n testNet) record(name, member string) (stop func() []string) {
 	n.t.Helper()
 	c := n.client(name)
@@ -191,7 +191,7 @@ func TestKeySetOnOneNodeIsReadOnAnother(t *testing.T) {
 	}
 }
 
-func TestTwentyNodes(t *testing.T) {
+func TestWriteSpreadsAcrossTwentyNodes(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	o.Deadline = 3 * time.Minute
@@ -201,7 +201,7 @@ func TestTwentyNodes(t *testing.T) {
 	n.sees(n.within(soon), "n2", "app/color", "teal")
 }
 
-// A node that was killed is noticed, and is itself again when it returns.
+// The other nodes detect a killed node, and it rejoins with its identity and state.
 func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
 	t.Parallel()
 	n := up(t, 3)
@@ -228,7 +228,7 @@ func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
 	n.sees(n.within(soon), "n2", "app/of-n3", "1")
 }
 
-func TestSecondTestnetBesideTheFirst(t *testing.T) {
+func TestSecondTestnetIsIndependentOfTheFirst(t *testing.T) {
 	t.Parallel()
 	a := up(t, 2)
 	other := a.o
@@ -244,7 +244,7 @@ func TestSecondTestnetBesideTheFirst(t *testing.T) {
 	b.agree(b.within(soon))
 }
 
-// A node that bootstraps with a node of another network hears and tells nothing.
+// A node that bootstraps from a node of another network exchanges no state with it.
 func TestBridgedNetworksExchangeNothing(t *testing.T) {
 	t.Parallel()
 	a := up(t, 2)
@@ -277,7 +277,7 @@ func TestBridgedNetworksExchangeNothing(t *testing.T) {
 	}
 }
 
-// counts returns when the node has counted something with this reason.
+// counts waits until the node's metric is above zero for the given reason.
 func (n testNet) counts(ctx context.Context, name, metric, reason string) {
 	n.t.Helper()
 	n.until(ctx, name, metric+" for "+reason, func(s api.Status) bool {
@@ -287,7 +287,7 @@ func (n testNet) counts(ctx context.Context, name, metric, reason string) {
 	})
 }
 
-// until returns when the node's status is as wanted.
+// until waits until the node's status satisfies ok.
 func (n testNet) until(ctx context.Context, name, what string, ok func(api.Status) bool) {
 	n.t.Helper()
 	c := n.client(name)
@@ -297,14 +297,14 @@ func (n testNet) until(ctx context.Context, name, what string, ok func(api.Statu
 	})
 }
 
-// All four ways in which a node can come back with the same key.
+// The test covers all four ways in which a node can restart with the same key.
 func TestRestartedNodeIsAccepted(t *testing.T) {
 	t.Parallel()
 	n := up(t, 3)
 	for i, c := range []struct {
 		name      string
-		leaves    bool // the others saw it leave; else it crashed
-		losesFile bool // its store is gone
+		leaves    bool // it leaves gracefully instead of crashing
+		losesFile bool // its store is deleted
 	}{
 		{"crash, store kept", false, false},
 		{"leave, store kept", true, false},
@@ -348,7 +348,7 @@ func TestRestartedNodeIsAccepted(t *testing.T) {
 	}
 }
 
-// generation is that of the one live incarnation of member as node name sees it.
+// generation returns the generation of member as the node name sees it. The member must be listed exactly once.
 func (n testNet) generation(name, member string) uint64 {
 	n.t.Helper()
 	members, err := n.client(name).Members(n.within(soon), api.MemberFilter{})
@@ -359,7 +359,7 @@ func (n testNet) generation(name, member string) uint64 {
 	return uint64(members[0].Generation)
 }
 
-// terminate ends a node by SIGTERM and returns when its process is gone.
+// terminate sends SIGTERM to a node and waits for its process to exit.
 func (n testNet) terminate(name string) {
 	n.t.Helper()
 	p, err := n.l.process(name)
@@ -368,7 +368,7 @@ func (n testNet) terminate(name string) {
 	require.NoError(n.t, p.gone(n.within(soon)))
 }
 
-func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
+func TestNodeThatGetsSIGTERMIsSeenAsLeft(t *testing.T) {
 	t.Parallel()
 	n := up(t, 5)
 	others := []string{"n1", "n2", "n4", "n5"}
@@ -384,8 +384,8 @@ func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
 	}
 }
 
-// A rolling restart is nobody's death.
-func TestRollingRestartKillsNobody(t *testing.T) {
+// No node is declared dead during a rolling restart.
+func TestRollingRestartCausesNoFalseDeath(t *testing.T) {
 	t.Parallel()
 	n := up(t, 5)
 	for i := 1; i <= 5; i++ {
@@ -411,7 +411,7 @@ func TestNodeJoinsWhenItsBootstrapAppears(t *testing.T) {
 	require.NoError(t, err)
 	n.until(n.within(soon), "n2", "failure to dial", func(s api.Status) bool { return len(s.Bootstrap.Failures) > 0 })
 	require.False(t, alone.ended())
-	n.set("n2", "app/alone", "yes") // a write never fails for want of peers
+	n.set("n2", "app/alone", "yes") // a write succeeds even without peers
 
 	_, err = n.l.spawn(p.Nodes[0], nil)
 	require.NoError(t, err)
@@ -419,7 +419,7 @@ func TestNodeJoinsWhenItsBootstrapAppears(t *testing.T) {
 	n.sees(n.within(soon), "n1", "app/alone", "yes")
 }
 
-func TestCommandsOfTheCommandLine(t *testing.T) {
+func TestTestnetCommandsWorkWithRealNodes(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	p2pnode := func(args ...string) (string, string, int) {

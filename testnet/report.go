@@ -96,7 +96,7 @@ func (r Report) summary() string {
 	}
 }
 
-// next are the commands to try, and the one that ends it all.
+// next returns suggested commands to try, and the command that stops the testnet.
 func (r Report) next() string {
 	prefix, flag := "", ""
 	if r.Name != DefaultName {
@@ -136,7 +136,8 @@ func (r Report) alive(n Node) string {
 
 func (r Report) agrees(n Node) string { return unless(n.State != StateUp, n.Agrees) }
 
-// digest is one fingerprint for the fingerprints of all topics: equal where nodes agree. "" unless the node is up.
+// digest combines the fingerprints of all topics into one, which is equal on nodes that agree. It returns "" unless the
+// node is up.
 func (n Node) digest() string {
 	if len(n.Fingerprints) == 0 {
 		return ""
@@ -169,7 +170,7 @@ func shortDigest(d string) string {
 	return d[:4] + "…" + d[len(d)-4:]
 }
 
-// tilde writes the user's home directory as ~.
+// tilde abbreviates the user's home directory in path as ~.
 func tilde(path string) string {
 	home, err := os.UserHomeDir()
 	if rest, ok := strings.CutPrefix(path, home+"/"); err == nil && ok {

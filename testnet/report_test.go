@@ -33,7 +33,7 @@ func text(t *testing.T, r Report) string {
 	return b.String()
 }
 
-func TestTextOfUp(t *testing.T) {
+func TestUpReportAsText(t *testing.T) {
 	r := sample()
 	r.Nodes = r.Nodes[:2]
 	r.Took = 1420 * time.Millisecond
@@ -51,7 +51,7 @@ stop  p2pnode testnet down
 `, text(t, r))
 }
 
-func TestTextOfUpNamesOtherTestnets(t *testing.T) {
+func TestUpReportHintsIncludeANonDefaultName(t *testing.T) {
 	r := sample()
 	r.Name, r.Took = "lab", time.Second
 	require.Contains(t, text(t, r), `try   p2pnode --node lab/n1 state set hello world
@@ -62,7 +62,7 @@ stop  p2pnode testnet down --name lab
 `)
 }
 
-func TestTextOfStatus(t *testing.T) {
+func TestStatusReportAsText(t *testing.T) {
 	require.Equal(t, `testnet "default": 2 of 3 nodes up, 2 of 2 agree (digest f40a…0010)
 NODE  ID         STATE   PID   ALIVE  AGREES  DIGEST
 n1    12D3…979C  up      4101  2/3    2       f40a…0010
@@ -75,7 +75,7 @@ n3    -          killed  -     -      -       -
 	require.Contains(t, text(t, r), `testnet "default": none of 1 nodes up`)
 }
 
-func TestJSONIsOneLineANode(t *testing.T) {
+func TestJSONReportHasOneLinePerNode(t *testing.T) {
 	var b bytes.Buffer
 	r := sample()
 	require.NoError(t, r.WriteJSON(&b))
@@ -88,7 +88,7 @@ func TestJSONIsOneLineANode(t *testing.T) {
 	}
 }
 
-func TestAgreementIsOverAllTopics(t *testing.T) {
+func TestAgreementRequiresAllTopicsToMatch(t *testing.T) {
 	r := sample()
 	r.Nodes = r.Nodes[:2]
 	require.Empty(t, odd(r.Nodes))

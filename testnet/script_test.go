@@ -12,7 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checkout is a directory with testnet.sh in it, and a `go` in PATH whose build makes a p2pnode that prints its arguments.
+// checkout creates a directory with testnet.sh, and puts a fake `go` in PATH that builds a p2pnode which prints its
+// arguments.
 func checkout(t *testing.T) (script string) {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "check out")
@@ -38,7 +39,7 @@ chmod +x .bin/p2pnode
 	return script
 }
 
-func TestScript(t *testing.T) {
+func TestScriptTranslatesItsArgumentsForP2pnode(t *testing.T) {
 	script := checkout(t)
 	for args, want := range map[string]string{
 		"up|5":                         "[testnet][up][-n][5]",
@@ -61,7 +62,7 @@ func TestScript(t *testing.T) {
 				argv = strings.Split(args, "|")
 			}
 			cmd := exec.Command(script, argv...)
-			cmd.Dir = t.TempDir() // it works from anywhere
+			cmd.Dir = t.TempDir() // the script must work from any directory
 			out, err := cmd.CombinedOutput()
 			require.Equal(t, 5, exitCode(t, err), string(out))
 			require.Equal(t, want, string(out))

@@ -13,12 +13,14 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// What nodes tell of each other: helpers of tests that end, freeze and silence processes, and look at all others' tables.
+// This file has helpers for tests that kill, freeze and silence processes, and then inspect the other nodes' status
+// histories.
 
-// storyLook is how often a story is read without a sign that it goes on: the sign may come before the watch for it runs.
+// storyLook is the polling interval for a status history. Polling is needed because a change may happen before the
+// watch starts.
 const storyLook = 500 * time.Millisecond
 
-// names are those of all nodes but these.
+// names returns the names of all nodes except those in but.
 func (n testNet) names(but ...string) (names []string) {
 	n.t.Helper()
 	p, err := n.l.load()
@@ -31,10 +33,10 @@ func (n testNet) names(but ...string) (names []string) {
 	return names
 }
 
-// stories are of one member, by the node that tells them.
+// stories holds the status histories of one member, by observer.
 type stories map[string]api.MemberStory
 
-// everywhere returns what all observers tell of a member, once what each of them tells is ok.
+// everywhere waits until every observer's status history of member satisfies ok, and returns the histories.
 func (n testNet) everywhere(ctx context.Context, observers []string, member, what string, ok func(api.MemberStory) bool) stories {
 	n.t.Helper()
 	told := make([]api.MemberStory, len(observers))
@@ -56,7 +58,7 @@ func (n testNet) everywhere(ctx context.Context, observers []string, member, wha
 	return all
 }
 
-// await returns what a node tells of a member once it is ok.
+// await waits until a node's status history of member satisfies ok, and returns it.
 func await(ctx context.Context, c *api.Client, member string, ok func(api.MemberStory) bool) (last api.MemberStory, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
@@ -69,7 +71,7 @@ func await(ctx context.Context, c *api.Client, member string, ok func(api.Member
 		defer close(watched)
 		for tr, err := range c.WatchMembers(ctx) {
 			if err != nil {
-				return // the ticker goes on
+				return // fall back to polling
 			}
 			if tr.Name != member && tr.ID != member {
 				continue
@@ -98,27 +100,27 @@ func await(ctx context.Context, c *api.Client, member string, ok func(api.Member
 	}
 }
 
-// is says whether a member has that status now.
+// is returns a predicate that reports whether a member currently has the given status.
 func is(status string) func(api.MemberStory) bool {
 	return func(m api.MemberStory) bool { return m.Status == status }
 }
 
-// has says whether a member has come into that status since then.
+// has returns a predicate that reports whether a member has entered the given status since the given time.
 func has(status string, since time.Time) func(api.MemberStory) bool {
 	return func(m api.MemberStory) bool { return !when(m, status, since).IsZero() }
 }
 
-// when is the first time since then that a member came into that status; zero: never.
+// when returns the first time at or after since that a member entered the given status, or the zero time.
 func when(m api.MemberStory, status string, since time.Time) time.Time {
 	for _, tr := range m.Story {
-		if tr.To == status && !tr.At.Before(since.Truncate(time.Millisecond)) { // as precise as the API
+		if tr.To == status && !tr.At.Before(since.Truncate(time.Millisecond)) { // the API has millisecond precision
 			return tr.At.Time
 		}
 	}
 	return time.Time{}
 }
 
-// tale is a story in one line.
+// tale formats a status history as one line.
 func tale(m api.MemberStory) string {
 	s := m.Name + " is " + m.Status
 	for _, tr := range m.Story {
@@ -127,7 +129,8 @@ func tale(m api.MemberStory) string {
 	return s
 }
 
-// delays is how long after then each observer saw the member come into that status, sorted; those that did not are left out.
+// delays returns the sorted delays from since until each observer saw the member enter status. Observers that never did
+// are omitted.
 func (s stories) delays(status string, since time.Time) (all []time.Duration) {
 	for _, m := range s {
 		if at := when(m, status, since); !at.IsZero() {
@@ -138,7 +141,7 @@ func (s stories) delays(status string, since time.Time) (all []time.Duration) {
 	return all
 }
 
-// never requires that no observer has seen the member in that status since then.
+// never requires that no observer has seen the member enter status since the given time.
 func (n testNet) never(s stories, status string, since time.Time) {
 	n.t.Helper()
 	for observer, m := range s {
@@ -156,7 +159,7 @@ func (n testNet) measured(what string, all []time.Duration) {
 	n.t.Logf("%s: median %v, least %v, most %v, at %d nodes", what, all[len(all)/2], all[0], all[len(all)-1], len(all))
 }
 
-// signal sends a signal to a node's process and returns the time right before.
+// signal sends a signal to a node's process and returns the time just before.
 func (n testNet) signal(name string, sig syscall.Signal) time.Time {
 	n.t.Helper()
 	p, err := n.l.process(name)
@@ -166,7 +169,7 @@ func (n testNet) signal(name string, sig syscall.Signal) time.Time {
 	return at
 }
 
-// freeze stops a node's process for d: that long it does not run, whatever is done to it. It returns when that began and ended.
+// freeze suspends a node's process for d with SIGSTOP, and returns the start and end times.
 func (n testNet) freeze(name string, d time.Duration) (froze, woke time.Time) {
 	n.t.Helper()
 	froze = n.signal(name, syscall.SIGSTOP)
@@ -174,7 +177,7 @@ func (n testNet) freeze(name string, d time.Duration) (froze, woke time.Time) {
 	return froze, n.signal(name, syscall.SIGCONT)
 }
 
-// tellsOfOthers is what a node tells of all others: their stories by their names.
+// tellsOfOthers returns a node's status histories of all other nodes, by name.
 func (n testNet) tellsOfOthers(ctx context.Context, name string) stories {
 	n.t.Helper()
 	c := n.client(name)

@@ -23,15 +23,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// These benchmarks are of libp2p hosts over TCP on loopback, all in this process: the joiner shares two or more cores with
-// those that it joins.
+// These benchmarks use in-process libp2p hosts over TCP on loopback, so the joining node shares its two or more cores
+// with all the others.
 
 const (
 	benchNodes = 50
-	benchKeys  = 10_000 // of all nodes together, with values of 32 bytes
+	benchKeys  = 10_000 // total over all nodes, with values of 32 bytes
 )
 
-// meshed is some replicas that are connected at random and hold the same.
+// meshed is a set of randomly connected replicas with the same state.
 type meshed struct {
 	nodes   []*benchNode
 	changes int
@@ -45,11 +45,11 @@ type benchNode struct {
 	stop   func()
 }
 
-// benchSetup is how a benchNode differs from others.
+// benchSetup configures a benchNode.
 type benchSetup struct {
 	key    crypto.PrivKey
 	store  *store.Store
-	rumors bool // else pubsub hears nobody: all state goes by sync streams
+	rumors bool // if false, pubsub receives nothing and all state goes over sync streams
 	first  time.Duration
 }
 
@@ -90,7 +90,8 @@ func startBench(b *testing.B, s benchSetup) *benchNode {
 	return n
 }
 
-// newMeshed starts benchNodes replicas with benchKeys keys, each connected to eight before it, and returns when all agree.
+// newMeshed starts benchNodes replicas with benchKeys keys, connects each to up to eight earlier ones, and waits until
+// all agree.
 func newMeshed(b *testing.B, rumors bool) *meshed {
 	b.Helper()
 	m := &meshed{}
@@ -102,7 +103,7 @@ func newMeshed(b *testing.B, rumors bool) *meshed {
 	for i := range benchNodes {
 		n := startBench(b, benchSetup{rumors: rumors})
 		m.nodes = append(m.nodes, n)
-		for d := 1; d <= 8 && i-d*d >= 0; d++ { // near and far
+		for d := 1; d <= 8 && i-d*d >= 0; d++ { // at increasing distances
 			connect(b, n, m.nodes[i-d*d])
 		}
 		<-n.Ready()
@@ -139,7 +140,7 @@ func held(b *testing.B, n *benchNode, topic string) replica.Digest {
 	return d
 }
 
-// agree returns when n holds what other does of the users' topic, and of members every node that other knows.
+// agree waits until n has the same state as other on main, and at least as many owners on members.
 func agree(b *testing.B, n, other *benchNode) {
 	b.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
@@ -154,7 +155,7 @@ func agree(b *testing.B, n, other *benchNode) {
 	}
 }
 
-// syncBytes are those on n's sync streams and in rumors that it got.
+// syncBytes returns the bytes on n's sync streams, plus those of the rumors that it received.
 func (n *benchNode) syncBytes() (sum int64) {
 	for _, c := range n.Counts() {
 		if c.Name == replica.CountSyncBytes {
@@ -164,8 +165,8 @@ func (n *benchNode) syncBytes() (sum int64) {
 	return sum + n.rumors.Load()
 }
 
-// BenchmarkJoin is the time from nothing, not even a host, until a node holds all 10,000 keys of 50 nodes, while pubsub carries
-// none of them.
+// BenchmarkJoin measures the time from before its host is created until a node has all 10,000 keys of 50 nodes. Pubsub
+// carries none of them.
 func BenchmarkJoin(b *testing.B) {
 	m := newMeshed(b, false)
 	var took []time.Duration
@@ -185,11 +186,11 @@ func BenchmarkJoin(b *testing.B) {
 	reportMedian(b, took)
 }
 
-// settle is how long bytes are counted after a node has what the others have. A guess: two rounds of whatever is left to say.
+// settle is how long bytes are still counted after a node has converged. A guess: two rounds of any remaining traffic.
 const settle = 3 * time.Second
 
-// BenchmarkRestart is what a node gets and sends on sync streams and in rumors until it agrees with 50 nodes about 10,000 keys:
-// with its store, while so many keys changed when it was away, against a first start without one.
+// BenchmarkRestart measures the sync and rumor bytes of a node until it agrees with 50 nodes on 10,000 keys. It
+// compares a restart with its store, after some keys have changed, with a first start.
 func BenchmarkRestart(b *testing.B) {
 	for _, changed := range []int{0, 20} {
 		b.Run(fmt.Sprintf("changed=%d", changed), func(b *testing.B) {
@@ -214,10 +215,10 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// offered is for how long pubsub offers a rumor to who connects: five heartbeats.
+// offered is how long pubsub offers a rumor to newly connected peers: five heartbeats.
 const offered = 6 * time.Second
 
-// change sets n keys, each of another node, and returns when all nodes agree and pubsub offers nothing of it any more.
+// change sets n keys, each on a different node, and waits until all nodes agree and pubsub no longer offers the rumors.
 func (m *meshed) change(b *testing.B, n int) {
 	b.Helper()
 	for range n {
@@ -233,7 +234,7 @@ func (m *meshed) change(b *testing.B, n int) {
 	<-time.After(offered)
 }
 
-// life runs a node with the store at path until it agrees with all and has settled, and returns the bytes it cost.
+// life runs a node with the store at path until it has converged and settled, and returns the bytes transferred.
 func (m *meshed) life(b *testing.B, key crypto.PrivKey, path string) int64 {
 	b.Helper()
 	st, damaged, err := store.Open(path, time.Now())

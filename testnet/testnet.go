@@ -34,7 +34,7 @@ import (
 const (
 	DefaultName     = "default"
 	DefaultDeadline = 30 * time.Second
-	MaxNodes        = 200 // guess: 100 processes take some 4 GB
+	MaxNodes        = 200 // guess: 100 processes take about 4 GB
 )
 
 // Options select a testnet and configure how it runs. The zero value selects the testnet "default" and runs the calling program.
@@ -219,7 +219,7 @@ func (l layout) bootstraps(p plan, self int) []string {
 	return addrs
 }
 
-// change takes the testnet's lock.
+// change acquires the testnet's lock, which commands hold while they change it.
 func (l layout) change(ctx context.Context) (release func(), err error) {
 	return lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
 }
@@ -235,7 +235,7 @@ func Logs(_ context.Context, o Options, name string, w io.Writer) error {
 	}
 	f, err := os.Open(l.log(name))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // never started, so it has said nothing
+		return nil // the node was never started, so it has no log
 	}
 	if err != nil {
 		return err

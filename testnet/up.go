@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	pollReady     = 20 * time.Millisecond // a refused dial of a socket costs some 50 us
-	pollAgreement = 50 * time.Millisecond // a look costs each node about 1 ms
-	leaveGrace    = 8 * time.Second       // a node that leaves waits up to 5 s for others to have heard it
+	pollReady     = 20 * time.Millisecond // a refused dial of a socket costs about 50 us
+	pollAgreement = 50 * time.Millisecond // a poll costs each node about 1 ms
+	leaveGrace    = 8 * time.Second       // a leaving node waits up to 5 s for its peers to learn of it
 	downGrace     = 2 * time.Second       // when all nodes leave together no peer remains to be notified, and their files are deleted anyway
 	cleanupGrace  = time.Second           // a testnet that failed to start needs no graceful shutdown
 	logTail       = 8                     // lines of a log that an error shows
@@ -80,7 +80,7 @@ func (o Options) withDeadline(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, d, errDeadline)
 }
 
-// prepare makes the testnet's directory, with ports for n nodes, in place of what a stopped one left.
+// prepare creates the testnet's directory and picks ports for n nodes. It replaces the files of a stopped testnet.
 func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 	if err := l.checkOwn(); err != nil {
 		return plan{}, err
@@ -134,7 +134,7 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 	return p, l.writeRules(p)
 }
 
-// bringUp starts all nodes and returns them when they agree.
+// bringUp starts all nodes, waits until they agree, and returns them.
 func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
 	children, err := l.start(ctx, p)
 	if err != nil {
@@ -150,8 +150,8 @@ func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
 // join.
 const startsAtOnce = 16
 
-// start runs all nodes until they are ready and fills in their ids: the first one, then the others in rounds. Each bootstraps with
-// the address of one from an earlier round, not all with the same.
+// start starts all nodes, waits until they are ready, and fills in their IDs. It starts the first node and then the
+// others in rounds. Each bootstraps from a node of an earlier round, chosen to spread the load.
 func (l layout) start(ctx context.Context, p plan) ([]*child, error) {
 	children := make([]*child, len(p.Nodes))
 	run := func(i int, bootstrap ...string) error {
@@ -180,7 +180,7 @@ func (l layout) start(ctx context.Context, p plan) ([]*child, error) {
 	return children, nil
 }
 
-// converge returns when all nodes agree.
+// converge waits until all nodes agree.
 func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node, error) {
 	tick := time.NewTicker(pollAgreement)
 	defer tick.Stop()
@@ -202,7 +202,7 @@ func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node
 	}
 }
 
-// disagreement takes a last look when the deadline has passed, to say who differs.
+// disagreement queries the nodes once more after the deadline, to report which ones differ.
 func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 	nodes, err := l.survey(ctx, p)
 	if err != nil {
@@ -242,13 +242,14 @@ func (l layout) logHint(name string) string {
 	return fmt.Sprintf("see the full log: p2pnode testnet logs%s %s", l.nameFlag(), name)
 }
 
-// abandon stops what a failed Up started, and removes all or, so that the logs can be read, nothing.
+// abandon stops the nodes that a failed Up started. Unless remove is set, it keeps the files so that the logs can be
+// read.
 func (l layout) abandon(remove bool) error {
 	ps, err := l.processes()
 	if err != nil {
 		return err
 	}
-	// The caller's context may have ended; the clean-up is bounded by itself.
+	// The caller's context may be done already, and stop has its own time limit.
 	if _, err := stop(context.Background(), cleanupGrace, ps); err != nil || !remove {
 		return err
 	}
@@ -261,10 +262,10 @@ type child struct {
 	name   string
 	proc   process
 	exited chan struct{} // closed when the process has ended
-	exit   error         // how; valid when exited is closed
+	exit   error         // exit status; valid once exited is closed
 }
 
-// spawn starts a node's process in a session of its own. Its end is collected whenever it comes, while this program lives.
+// spawn starts a node's process in a new session. The process is reaped if it exits while this program runs.
 func (l layout) spawn(n planned, bootstrap []string) (*child, error) {
 	return l.spawnBy((*exec.Cmd).Start, n, bootstrap, n.loopbackFlags()...)
 }
@@ -287,7 +288,7 @@ func (l layout) settingFlags(n planned, bootstrap, flags []string) []string {
 	return args
 }
 
-// spawnBy is spawn with another way to start a process, and other flags.
+// spawnBy is like spawn, with a custom start function and flags.
 func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []string, flags ...string) (*child, error) {
 	log, err := os.OpenFile(l.log(n.Name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -323,7 +324,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	return c, nil
 }
 
-// ready returns the node's peer id when it takes part in its network.
+// ready waits until the node is ready, and returns its peer ID.
 func (c *child) ready(ctx context.Context) (id string, err error) {
 	tick := time.NewTicker(pollReady)
 	defer tick.Stop()
@@ -350,7 +351,7 @@ func (c *child) ready(ctx context.Context) (id string, err error) {
 	}
 }
 
-// late is the error when ctx ended before the node was ready; why is what it answered last.
+// late returns the error for a node that was not ready when ctx ended. why is the result of the last query.
 func (c *child) late(ctx context.Context, why error) error {
 	if !errors.Is(context.Cause(ctx), errDeadline) {
 		return ctx.Err()
@@ -378,7 +379,7 @@ func (c *child) failed() error {
 		c.name, how, tail(c.l.log(c.name))), c.l.logHint(c.name))
 }
 
-// tail is the end of a log, indented.
+// tail returns the last lines of a log, indented.
 func tail(file string) string {
 	b, err := os.ReadFile(file)
 	if err != nil {

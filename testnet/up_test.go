@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// The nodes of these tests are helpers: what is tested is the testnet's own part, and what it does when nodes misbehave.
+// These tests use fake nodes. They test the testnet's own logic, including how it handles nodes that misbehave.
 
 func TestLifeOfATestnet(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "3")
@@ -83,7 +83,7 @@ func TestLifeOfATestnet(t *testing.T) {
 	require.NoDirExists(t, o.Dir)
 }
 
-func TestUpFailures(t *testing.T) {
+func TestUpExplainsWhyANodeFailedToStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		helper   string
 		deadline time.Duration
@@ -112,7 +112,7 @@ func TestUpFailures(t *testing.T) {
 	}
 }
 
-func TestNodeThatDiffersIsNamed(t *testing.T) {
+func TestUpNamesTheNodeThatDisagrees(t *testing.T) {
 	for name, c := range map[string]struct{ env, want string }{
 		"another state": {"FAKE_ODD", "n2 has a different state than n1"},
 		"lonely":        {"FAKE_BLIND", "n2 sees 1 of 3 members alive"},
@@ -140,7 +140,7 @@ func TestNodeThatDiffersIsNamed(t *testing.T) {
 	}
 }
 
-func TestNodeThatEndsWhileTheOthersWaitIsNamed(t *testing.T) {
+func TestUpNamesTheNodeThatExitsBeforeConvergence(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "0") // they never agree
 	o := fake(t, "node")
 	l, err := o.layout()
@@ -155,7 +155,7 @@ func TestNodeThatEndsWhileTheOthersWaitIsNamed(t *testing.T) {
 	require.ErrorContains(t, err, "n2 ended (signal: killed)")
 }
 
-func TestProgramThatIsNone(t *testing.T) {
+func TestUpFailsIfTheBinaryIsMissing(t *testing.T) {
 	o := atEnd(t, Options{Dir: t.TempDir(), Binary: "/no/such/program"})
 	_, err := Up(t.Context(), o, 2)
 	requireCode(t, err, node.CodeTestnetFailed, node.ExitCheck)
@@ -167,7 +167,7 @@ func TestInterruptedUpLeavesNothing(t *testing.T) {
 	o := fake(t, "node")
 	ctx, cancel := context.WithCancel(t.Context())
 	began := make(chan struct{})
-	go func() { // the interrupt comes when a node runs
+	go func() { // interrupt once a node is running
 		defer close(began)
 		l, _ := o.layout()
 		for tick := time.NewTicker(time.Millisecond); ; <-tick.C {
@@ -189,7 +189,7 @@ func TestNodesOutliveTheCommandAndDownFindsThem(t *testing.T) {
 	o := fake(t, "node")
 	t.Setenv("P2PNODE_TESTNET_DIR", o.Dir)
 	cmd := helperCommand(t, "up", "2")
-	out, err := cmd.CombinedOutput() // returns only since no node holds the pipe open
+	out, err := cmd.CombinedOutput() // would block if a node inherited the pipe
 	require.NoError(t, err, string(out))
 	require.Equal(t, "up\n", string(out))
 
@@ -201,7 +201,7 @@ func TestNodesOutliveTheCommandAndDownFindsThem(t *testing.T) {
 	require.Equal(t, 2, stopped)
 }
 
-func TestDownAfterUpWasKilled(t *testing.T) {
+func TestDownCleansUpAfterUpWasKilled(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "0") // they never agree
 	o := fake(t, "node")
 	t.Setenv("P2PNODE_TESTNET_DIR", o.Dir)
@@ -299,7 +299,7 @@ func TestExecPassesStdinAndExitCode(t *testing.T) {
 	require.Equal(t, "from stdin\nP2PNODE_HOME="+home+"\nP2PNODE_TESTNET_DIR="+o.Dir+"\n"+
 		filepath.Dir(o.Binary)+":"+os.Getenv("PATH")+"\n", string(out))
 
-	// The program beside the testnet's own comes first, whatever else is in PATH.
+	// Programs in the directory of the testnet's binary take precedence over PATH.
 	_, err = helperCommand(t, "exec", "n1", filepath.Base(o.Binary), "-test.list", "^TestExec").Output()
 	require.NoError(t, err)
 

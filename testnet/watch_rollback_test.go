@@ -79,7 +79,7 @@ command = ["sh", "-c", 'echo $P2PNODE_CHANGE $P2PNODE_NAME $(cat) >>"$0"', %q]
 	require.NotRegexp(t, "old|del k/c", strings.TrimPrefix(awaitRun("put k/last 1"), before))
 }
 
-func TestWatchOfMembersLosesNoneWithTheDisk(t *testing.T) {
+func TestMemberWatchLosesNoMemberWhenTheDiskIsLost(t *testing.T) {
 	t.Parallel()
 	n := up(t, 2)
 	ctx, c := n.within(4*soon), n.lightClient("n2", client.Config{})

@@ -12,9 +12,9 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// BenchmarkStalledWatcher is the time from a set on one of four processes, over its API, until the API of two others told of it,
-// while 5,000 changes a second come: with no other watcher, with one on the fourth that reads all, and with one there that reads
-// nothing. A round is ten seconds of each.
+// BenchmarkStalledWatcher measures the time from a write through the API of one of four processes until the APIs of two
+// others report it, under a load of 5,000 changes per second. It compares three cases for the fourth node: no watcher,
+// one that reads everything, and one that reads nothing. A round runs each for ten seconds.
 func BenchmarkStalledWatcher(b *testing.B) {
 	n := up(b, 4)
 	load := n.newLoad()
@@ -28,7 +28,7 @@ func BenchmarkStalledWatcher(b *testing.B) {
 		{"stalled", func() func() {
 			w, _ := n.stall("n1")
 			return func() {
-				for w.one().Kind != api.EventGap { // it did miss some
+				for w.one().Kind != api.EventGap { // confirms that it missed changes
 				}
 				w.stop()
 			}
@@ -37,7 +37,7 @@ func BenchmarkStalledWatcher(b *testing.B) {
 	took := map[string][]time.Duration{}
 	for round := 0; b.Loop(); round++ {
 		for i := range phases {
-			phase := phases[(i+round)%len(phases)] // each is the first one in turn
+			phase := phases[(i+round)%len(phases)] // rotate the order in each round
 			stop := phase.watch()
 			times := p.times(func() { load.write(n.within(soon), stallChanges) })
 			took[phase.name] = append(took[phase.name], times...)
@@ -90,7 +90,7 @@ func (n testNet) newProbe(writer string, others ...string) *probe {
 	return p
 }
 
-// times are how long the others took to hear of each of the probe's changes, one after the other, while f runs.
+// times measures, while f runs, how long each successive change of the probe takes to reach the other nodes.
 func (p *probe) times(f func()) (all []time.Duration) {
 	p.n.t.Helper()
 	ctx, cancel := context.WithCancel(p.n.t.Context())

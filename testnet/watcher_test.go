@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	stallChanges = 10 * loadRate    // that a stalled watcher does not read: ten seconds of them
-	stallLongest = 30 * time.Second // a slow machine makes fewer: after a minute the node ends the stream
-	stallGrowth  = 16 << 10         // KiB that its node may grow by, over one that has none
+	stallChanges = 10 * loadRate    // changes that a stalled watcher does not read: ten seconds' worth
+	stallLongest = 30 * time.Second // caps the stall on a slow machine, because the node ends the stream after a minute
+	stallGrowth  = 16 << 10         // allowed growth in KiB, relative to a node without a stalled watcher
 )
 
-// A watcher over the API that reads nothing for ten seconds while 5,000 changes a second come gets, when it reads on, one gap
-// and what all keys hold in the end. What it missed its node has counted, not kept.
+// An API watcher stalls for ten seconds at 5,000 changes per second. When it resumes, it gets one gap and the final
+// value of every key. Its node counts the missed changes instead of buffering them.
 func TestAStalledWatcherCostsItsNodeNoMemoryAndSeesEveryFinalValue(t *testing.T) {
 	t.Parallel()
 	n := up(t, 3)
 	load := n.newLoad()
 	n.reader("n2")
 	stop := n.reader("n1")
-	load.write(n.within(soon), 2*loadRate) // all that is remembered of the past is full
+	load.write(n.within(soon), 2*loadRate) // fill the nodes' histories and event buffers
 	load.held(n.within(soon), n)
 	stop()
 
@@ -64,7 +64,7 @@ func TestAStalledWatcherCostsItsNodeNoMemoryAndSeesEveryFinalValue(t *testing.T)
 	require.LessOrEqual(t, grown["n1"]-max(0, grown["n3"]), stallGrowth)
 }
 
-// watcher is one that takes events only when it is told to.
+// watcher is a watch that reads events only on request.
 type watcher struct {
 	t    testing.TB
 	next func() (api.Event, error, bool)
@@ -79,7 +79,7 @@ func (w *watcher) one() api.Event {
 	return e
 }
 
-// stall opens a watch of all that a node holds and reads until it is synced; last is the number of the newest change then.
+// stall opens a watch of a node's whole state, and reads it until synced. last is the newest event ID at that point.
 func (n testNet) stall(name string) (w *watcher, last uint64) {
 	n.t.Helper()
 	next, stop := iter.Pull2(n.client(name).WatchState(n.t.Context(), api.WatchOptions{Initial: true}))
@@ -92,7 +92,7 @@ func (n testNet) stall(name string) (w *watcher, last uint64) {
 	}
 }
 
-// reader watches all that a node holds, and reads, until the test ends or it is told to stop.
+// reader keeps reading a watch of a node's whole state until stop is called or the test ends.
 func (n testNet) reader(name string) (stop func()) {
 	n.t.Helper()
 	ctx, cancel := context.WithCancel(n.t.Context())
@@ -124,7 +124,7 @@ func (n testNet) reader(name string) (stop func()) {
 	return stop
 }
 
-// slowReaders is how many changes a node has counted that slow watchers of its state missed.
+// slowReaders returns the node's count of changes that slow state watchers have missed.
 func (n testNet) slowReaders(name string) (missed int) {
 	n.t.Helper()
 	status, err := n.client(name).Status(n.within(soon))
@@ -137,7 +137,7 @@ func (n testNet) slowReaders(name string) (missed int) {
 	return missed
 }
 
-// growth begins to watch the resident memory of all nodes; peak is by how many KiB each was larger than now, at most.
+// growth starts tracking the resident memory of all nodes. peak returns each node's largest growth since then, in KiB.
 func (n testNet) growth() (peak func() map[string]int) {
 	n.t.Helper()
 	pids, before := map[string]int{}, map[string]int{}

@@ -15,14 +15,14 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// The header of Bitcoin's first block without its nonce, and what is known of it.
+// The header of Bitcoin's first block without its nonce, and its known nonce and hash.
 const (
 	genesis      = "0100000000000000000000000000000000000000000000000000000000000000000000003ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa4b1e5e4a29ab5f49ffff001d"
 	genesisNonce = 2083236893
 	genesisHash  = "000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f"
 )
 
-// result is what `work submit --wait --json` ends with.
+// result is the last line of `work submit --wait --json`.
 type result struct {
 	Type  string
 	State string
@@ -52,7 +52,7 @@ func TestGenesisNonceIsFound(t *testing.T) {
 	require.Equal(t, "2083236893", r.Found[0].Nonce)
 	require.Equal(t, genesisHash, r.Found[0].Hash)
 
-	// Past the nonce there is nothing to find.
+	// The range after the nonce has no result.
 	out, code = n.run("n2", "", "work", "submit", "--algo", "sha256d", "--payload", genesis,
 		"--range", "2083236894:2083300000", "--wait", "--json")
 	require.Equal(t, node.ExitNotFound, code, out)
@@ -61,7 +61,7 @@ func TestGenesisNonceIsFound(t *testing.T) {
 	require.Equal(t, r.Total, r.Done)
 }
 
-// Two of five workers die while they work: the others take over what those had not finished.
+// Two of five workers are killed during a job, and the others take over their unfinished cells.
 func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
 	t.Parallel()
 	n := up(t, 5)
@@ -125,7 +125,7 @@ func (n testNet) killTwoWorkers(ctx context.Context, c *api.Client, job string) 
 // oneThread is the configuration of a worker that needs more than a minute for all nonces, however many cores the machine has.
 const oneThread = "[work]\nthreads = 1\n"
 
-func TestAWorkerThatIsToldToEndReleasesItsLeases(t *testing.T) {
+func TestWorkerThatGetsSIGTERMReleasesItsLeases(t *testing.T) {
 	t.Parallel()
 	n := up(t, 2)
 	n.restartWithConfig("n1", "[work]\nenabled = false\n")
@@ -151,7 +151,7 @@ func TestAWorkerThatIsToldToEndReleasesItsLeases(t *testing.T) {
 	}
 }
 
-// name is that of the node with this peer id.
+// name returns the name of the node with the given peer ID.
 func (n testNet) name(id string) string {
 	n.t.Helper()
 	p, err := n.l.load()

@@ -8,18 +8,19 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// ringDegree is the even number of connections that each of n nodes has when it is connected to the nearest ones of a ring.
+// ringDegree returns the number of connections per node in a ring of n nodes: at most degree, and rounded down to an
+// even number.
 func ringDegree(n, degree int) int { return max(0, min(degree, n-1)/2*2) }
 
-// bareNode is a node of libp2p alone.
+// bareNode is a plain libp2p host.
 type bareNode struct{ *child }
 
-// peers are all that the node told of but itself.
+// peers returns the number of peers that the node has reported, excluding itself.
 func (b bareNode) peers(context.Context) (float64, error) {
 	return float64(b.log.alive(b.name) - 1), nil
 }
 
-// bare starts nodes of libp2p alone in a ring in which each is connected to the nearest ones on both sides.
+// bare starts plain libp2p hosts in a ring, each connected to its nearest neighbours on both sides.
 func bare(binary string, degree *int) starter {
 	var mu sync.Mutex
 	rings := map[*cluster]*ring{}
@@ -55,7 +56,7 @@ func bare(binary string, degree *int) starter {
 	}
 }
 
-// ring connects nodes as they come.
+// ring connects nodes to their ring neighbours as they start.
 type ring struct {
 	mu     sync.Mutex
 	degree int
@@ -67,7 +68,7 @@ func newRing(n, degree int) *ring {
 	return &ring{degree: ringDegree(n, degree), addrs: make([]string, n), dial: make([]func(string) error, n)}
 }
 
-// add enters node i and connects it to those of its neighbours that are there; the others connect when they come.
+// add registers node i and connects it to the neighbours that have started. The others connect to it when they start.
 func (r *ring) add(i int, addr string, dial func(string) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

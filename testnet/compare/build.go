@@ -8,10 +8,11 @@ import (
 	"path/filepath"
 )
 
-// binaries are the programs of the comparison, in a directory that may be removed.
+// binaries holds the paths of the programs under comparison, which are in a disposable directory.
 type binaries struct{ dir, p2pnode, agent, bare, crowd string }
 
-// build makes the programs from this directory's sources; p2pnode is one that exists already, or "".
+// build compiles the programs into dir. If p2pnode is not empty, it names an existing binary to use instead of building
+// one.
 func build(dir, p2pnode string) (binaries, error) {
 	if _, err := os.Stat("agent/main.go"); err != nil {
 		return binaries{}, errors.New("no agent/main.go here: start with 'go -C testnet/compare run .' in the repository")
@@ -28,7 +29,7 @@ func build(dir, p2pnode string) (binaries, error) {
 		b.p2pnode, err = filepath.Abs(p2pnode)
 		return b, err
 	}
-	// In its own module, so that it is made of the versions that it names.
+	// Build p2pnode in its own module, so that it uses its own dependency versions.
 	return b, goBuild("../..", b.p2pnode, "./cmd/p2pnode")
 }
 

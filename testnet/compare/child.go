@@ -13,13 +13,13 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// child is the process of a node that tells what it sees by standard output.
+// child is the process of a node that reports events on standard output.
 type child struct {
 	name   string
 	log    *sightings
-	errors string // file
+	errors string // path of its stderr log
 	cmd    *exec.Cmd
-	read   chan struct{} // closed when its output has ended and the process too
+	read   chan struct{} // closed when the process has exited and its output has been read
 }
 
 func (c *child) process() *os.Process { return c.cmd.Process }
@@ -29,7 +29,7 @@ func (c *child) alive(context.Context) (int, error) { return c.log.alive(c.name)
 
 func (c *child) peers(context.Context) (float64, error) { return math.NaN(), nil }
 
-// ended is an error when the process has.
+// ended returns an error if the process has exited.
 func (c *child) ended() error {
 	select {
 	case <-c.read:
@@ -39,7 +39,7 @@ func (c *child) ended() error {
 	}
 }
 
-// endedError says how the process of a node ended, with what it said last.
+// endedError describes how a node's process exited, with the most relevant line of its log.
 func endedError(name string, cmd *exec.Cmd, log string) error {
 	said, err := os.ReadFile(log)
 	if err != nil {
@@ -48,7 +48,7 @@ func endedError(name string, cmd *exec.Cmd, log string) error {
 	return fmt.Errorf("%s ended: %v: %s", name, cmd.ProcessState, lastWords(string(said)))
 }
 
-// lastWords are the line of a log that says why a Go program crashed, else its last one.
+// lastWords returns the panic or fatal error line of a Go program's log, or else its last line.
 func lastWords(log string) string {
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	for _, line := range lines {
@@ -59,11 +59,11 @@ func lastWords(log string) string {
 	return lines[len(lines)-1]
 }
 
-// logFile is where the errors of node i are.
+// logFile returns the path of node i's stderr log.
 func (cl *cluster) logFile(i int) string { return filepath.Join(cl.dir, nodeName(i)+".log") }
 
-// tellingChild starts cmd as node i; each event that it tells goes to the log and then to seen, unless that is nil. The
-// process ends when standard input is closed, at the latest with this program.
+// tellingChild starts cmd as node i. Each event that it reports goes to the cluster's log and then to seen, unless that
+// is nil. The process exits when its standard input is closed, at the latest when this program exits.
 func tellingChild(cl *cluster, i int, cmd *exec.Cmd, seen func(event.Event)) (*child, func(string) error, error) {
 	c := &child{name: nodeName(i), log: cl.log, errors: cl.logFile(i), cmd: cmd, read: make(chan struct{})}
 	c.log.forget(c.name)
@@ -91,7 +91,7 @@ func tellingChild(cl *cluster, i int, cmd *exec.Cmd, seen func(event.Event)) (*c
 			}
 		})
 		if err != nil {
-			_ = cmd.Process.Kill() // it speaks nonsense: whoever waits for it learns that it ended
+			_ = cmd.Process.Kill() // its output is invalid; waiters see that it has exited
 		}
 		_ = cmd.Wait()
 	}()
@@ -102,8 +102,8 @@ func tellingChild(cl *cluster, i int, cmd *exec.Cmd, seen func(event.Event)) (*c
 	return c, write, nil
 }
 
-// runLogged starts cmd at the place of node i, with its errors appended to the node's log. The caller calls done when the
-// process has ended.
+// runLogged starts cmd on node i's host, and appends its stderr to the node's log. The caller must call done after the
+// process has exited.
 func runLogged(cl *cluster, i int, cmd *exec.Cmd) (done func(), err error) {
 	log, err := os.OpenFile(cl.logFile(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -117,7 +117,7 @@ func runLogged(cl *cluster, i int, cmd *exec.Cmd) (done func(), err error) {
 	return func() { log.Close() }, nil
 }
 
-// agent starts nodes of a library's contender.
+// agent returns a starter for a contender that runs in the agent program.
 func agent(binary, kind string) starter {
 	return func(ctx context.Context, cl *cluster, i, join int) (member, error) {
 		args := []string{"-kind", kind, "-name", nodeName(i), "-bind", cl.net.place(i).String()}
@@ -136,7 +136,7 @@ func agent(binary, kind string) starter {
 		}
 		a.child, a.write = c, write
 		select {
-		case <-up: // a node tells of itself when it listens
+		case <-up: // a node reports itself once it is listening
 			return a, nil
 		case <-c.read:
 			return nil, c.ended()

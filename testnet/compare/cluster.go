@@ -15,32 +15,33 @@ import (
 )
 
 const (
-	startsAtOnce = 8                     // guess: more only get in each other's way on a few cores
-	pollCluster  = 20 * time.Millisecond // times are taken when an event is read, so this delays no figure
+	startsAtOnce = 8                     // guess: more would only compete for the few cores
+	pollCluster  = 20 * time.Millisecond // events are timed when they are read, so this affects no result
 )
 
 // member is one running node of a cluster.
 type member interface {
 	process() *os.Process
-	wait()                                      // until the process has ended and its output is read
-	ended() error                               // nil while the process lives
+	wait()                                      // blocks until the process has exited and its output is read
+	ended() error                               // nil while the process is running
 	alive(ctx context.Context) (int, error)     // how many members the node sees alive, itself included
-	peers(ctx context.Context) (float64, error) // how many connections it keeps; NaN when it keeps none
+	peers(ctx context.Context) (float64, error) // how many connections it keeps; NaN if it uses no connections
 }
 
-// cluster is the nodes of one contender, n1 to nN, in one network.
+// cluster is a set of nodes of one contender, named n1 to nN, on one network.
 type cluster struct {
 	c       *contender
 	net     network
 	dir     string
-	members []member // [i] is node i; nil: it was killed
+	members []member // indexed by node; nil for a killed node
 	log     *sightings
 }
 
-// names the node with index i.
+// nodeName returns the name of the node with index i.
 func nodeName(i int) string { return fmt.Sprintf("n%d", i+1) }
 
-// startCluster starts n nodes and returns when each of them sees all. The caller stops it, also after an error.
+// startCluster starts n nodes and waits until each sees all the others. The caller must stop the cluster, even after an
+// error.
 func startCluster(ctx context.Context, c *contender, net network, dir string, n int) (*cluster, error) {
 	cl := &cluster{c: c, net: net, dir: dir, members: make([]member, n), log: newSightings()}
 	if err := cl.start(ctx, 0, -1); err != nil {
@@ -50,7 +51,7 @@ func startCluster(ctx context.Context, c *contender, net network, dir string, n 
 		next := min(running+startsAtOnce, n)
 		var g errgroup.Group
 		for i := running; i < next; i++ {
-			g.Go(func() error { return cl.start(ctx, i, i%running) }) // not all through one, which would have to serve them all
+			g.Go(func() error { return cl.start(ctx, i, i%running) }) // spread the joins over the running nodes
 		}
 		if err := g.Wait(); err != nil {
 			return cl, err
@@ -60,12 +61,13 @@ func startCluster(ctx context.Context, c *contender, net network, dir string, n 
 	return cl, cl.whole(ctx)
 }
 
-// restart starts node i, which was killed, to join through another one that runs.
+// restart restarts the killed node i, which joins through a running node.
 func (cl *cluster) restart(ctx context.Context, i int) error {
 	return cl.start(ctx, i, slices.IndexFunc(cl.members, func(m member) bool { return m != nil }))
 }
 
-// start starts node i, which joins through the node join; -1: through none. Different nodes may be started at once.
+// start starts node i, which joins through the node with index join, or through none if join is -1. It may be called
+// concurrently for different nodes.
 func (cl *cluster) start(ctx context.Context, i, join int) error {
 	m, err := cl.c.start(ctx, cl, i, join)
 	if err != nil {
@@ -75,7 +77,7 @@ func (cl *cluster) start(ctx context.Context, i, join int) error {
 	return nil
 }
 
-// whole returns when every node sees all that run.
+// whole waits until every node sees all running nodes.
 func (cl *cluster) whole(ctx context.Context) error {
 	tick := time.NewTicker(pollCluster)
 	defer tick.Stop()
@@ -101,7 +103,7 @@ func (cl *cluster) whole(ctx context.Context) error {
 	return nil
 }
 
-// anyEnded is an error when a node that was not killed has ended.
+// anyEnded returns an error if a node has exited without being killed.
 func (cl *cluster) anyEnded() error {
 	for _, m := range cl.members {
 		if m == nil {
@@ -124,7 +126,7 @@ func (cl *cluster) running() int {
 	return n
 }
 
-// kill ends node i by SIGKILL and returns the time right before.
+// kill sends SIGKILL to node i and returns the time just before.
 func (cl *cluster) kill(i int) (time.Time, error) {
 	at := time.Now()
 	if err := cl.members[i].process().Kill(); err != nil {
@@ -135,7 +137,8 @@ func (cl *cluster) kill(i int) (time.Time, error) {
 	return at, nil
 }
 
-// stop kills whatever runs, all before it waits for any: those that are left would be busy with the deaths of the others.
+// stop kills all running nodes. It kills them all before waiting for any, so that survivors do not spend time on
+// detecting the deaths.
 func (cl *cluster) stop() error {
 	var errs []error
 	var killed []member
@@ -155,23 +158,23 @@ func (cl *cluster) stop() error {
 	return errors.Join(errs...)
 }
 
-// sighting is one event: observer saw subject so at that time.
+// sighting is one status report: observer saw subject with the status see at the given time.
 type sighting struct {
 	at                time.Time
 	observer, subject string
 	see               event.See
 }
 
-// sightings is all that the nodes of a cluster have told, in the order in which it was read. It may be used concurrently.
+// sightings is the log of all status reports in a cluster, in the order they were read. It is safe for concurrent use.
 type sightings struct {
 	mu   sync.Mutex
 	all  []sighting
-	seen map[string]map[string]event.See // observer -> subject -> the newest
+	seen map[string]map[string]event.See // observer -> subject -> latest status
 }
 
 func newSightings() *sightings { return &sightings{seen: map[string]map[string]event.See{}} }
 
-// add records what observer told now.
+// add records an event from observer at the current time.
 func (s *sightings) add(observer string, e event.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +192,7 @@ func (s *sightings) forget(observer string) {
 	delete(s.seen, observer)
 }
 
-// alive is how many subjects observer sees alive, or only suspects.
+// alive returns how many members observer considers alive or suspect.
 func (s *sightings) alive(observer string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +205,7 @@ func (s *sightings) alive(observer string) int {
 	return n
 }
 
-// since gives the sightings of that kind from a time on.
+// since returns the reports of the status see at or after from.
 func (s *sightings) since(from time.Time, see event.See) []sighting {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAHandoverLastsFromOneEndToTheNextStart(t *testing.T) {
+func TestLockHandoverIsTheGapBetweenConsecutiveHolders(t *testing.T) {
 	gaps, err := handovers("10\n11\n11.5\n13\n13.25\n14\n")
 	require.NoError(t, err)
 	require.Equal(t, []float64{0.5, 0.25}, gaps)

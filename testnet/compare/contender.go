@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// contender is a program that keeps a membership, or for idle one that only keeps connections.
+// contender is a program under comparison: a membership implementation or, for the idle measure, one that only holds
+// connections.
 type contender struct {
 	name   string
 	family family
 	start  starter
-	sees   func(n int) int // how many members each of n nodes sees when all is well
+	sees   func(n int) int // how many members each of n healthy nodes should see
 
 	absent    string // why it cannot take part; "": it can
 	idleOnly  bool   // it detects nothing
@@ -28,16 +29,16 @@ const (
 	crowds                  // all nodes in one process; the contender has no starter
 )
 
-// starter starts node i of a cluster, to join through another one that runs; join is -1 when there is none.
+// starter starts node i of a cluster. The node joins through the running node join, or through none if join is -1.
 type starter func(ctx context.Context, cl *cluster, i, join int) (member, error)
 
-// reference is the contender that ratios are against.
+// reference is the contender that ratios are relative to.
 const reference = "p2pnode"
 
 func all(n int) int { return n }
 
-// contenders are those of the comparison, in the order of the report. degree is how many connections each node of libp2p
-// alone keeps; it is read when such a node starts.
+// contenders returns all contenders in the order of the report. degree is the number of connections of each plain
+// libp2p host, and is read when such a host starts.
 func contenders(bin binaries, degree *int) ([]*contender, error) {
 	quiet, err := quietSetting(bin)
 	if err != nil {

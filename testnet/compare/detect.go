@@ -8,14 +8,14 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// detection gathers how long the observers of several faults took.
+// detection collects the detection times of several faults.
 type detection struct {
-	dead, suspect       []float64 // seconds, of every observer of every fault
-	deadAll, suspectAll []float64 // seconds, of the last observer of every fault that all saw
+	dead, suspect       []float64 // seconds, for each observer of each fault
+	deadAll, suspectAll []float64 // seconds, for the last observer of each fault that all observers detected
 	missing             int       // observers that did not see a death in time
 }
 
-// crashMeasure kills nodes one after the other.
+// crashMeasure kills nodes one at a time.
 func crashMeasure(o options) measure {
 	return measure{name: "crash", nodes: 32, needs: needsNothing,
 		what: fmt.Sprintf("%d times kill -9 of one, until each of the others reports it dead", o.faults),
@@ -25,7 +25,7 @@ func crashMeasure(o options) measure {
 		}}
 }
 
-// silentMeasure cuts nodes off one after the other.
+// silentMeasure drops all packets of one node at a time.
 func silentMeasure(o options) measure {
 	return measure{name: "silent", nodes: 32, needs: needsBreaker,
 		what: fmt.Sprintf("%d times all packets of one dropped, until each of the others reports it dead", o.faults),
@@ -40,8 +40,8 @@ func silentMeasure(o options) measure {
 		}}
 }
 
-// detect breaks one node after the other, settle after all were well, and mends it again when all others have seen it dead,
-// or had the time to.
+// detect injects a fault into one node at a time, starting settle after the cluster became healthy. It calls mend once
+// all other nodes have reported the node dead, or have timed out.
 func (s *session) detect(ctx context.Context, cl *cluster, what string, settle time.Duration,
 	fail func(int) (time.Time, error), mend func(context.Context, int) error,
 ) (detection, error) {
@@ -80,7 +80,8 @@ func (s *session) detect(ctx context.Context, cl *cluster, what string, settle t
 	return d, nil
 }
 
-// await enters what the others say of node i, which failed at that time, when all have seen it dead or patience is over.
+// await records the detection times for node i, which failed at the given time. It returns once all other nodes have
+// reported it dead, or patience has passed.
 func (d *detection) await(ctx context.Context, cl *cluster, at time.Time, i int, patience time.Duration) error {
 	observers := cl.others(i)
 	var dead map[string]float64
@@ -100,7 +101,7 @@ func (d *detection) await(ctx context.Context, cl *cluster, at time.Time, i int,
 	return nil
 }
 
-// enter adds the times of one fault.
+// enter appends the detection times of one fault to every, and the slowest to last if all observers detected it.
 func enter(every, last []float64, times map[string]float64, observers int) (newEvery, newLast []float64) {
 	slowest := 0.0
 	for _, t := range times {

@@ -9,10 +9,11 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// frozenShare is the share of nodes that are stopped: the one for which figures have been published.
+// frozenShare is the fraction of nodes that are stopped. It is the fraction for which results have been published.
 const frozenShare = 0.1
 
-// freezeMeasure stops a tenth of the nodes for a while and counts who was declared dead by whom, until some time after.
+// freezeMeasure stops a tenth of the nodes for a while, and counts which nodes are declared dead by which, until some
+// time after they resume.
 func freezeMeasure(o options) measure {
 	return measure{name: "freeze", nodes: 32, needs: needsNothing,
 		what: fmt.Sprintf("SIGSTOP of %.0f %% for %v, and %v after it; deaths are counted by observer and node",
@@ -61,7 +62,8 @@ func freeze(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	}, nil
 }
 
-// lossMeasure drops packets everywhere for a while and counts who was declared dead by whom: all are healthy.
+// lossMeasure drops packets on all links for a while, and counts which nodes are declared dead by which. All such
+// reports are false.
 func lossMeasure(o options) measure {
 	return measure{name: "loss", nodes: 64, needs: needsBreaker,
 		what: fmt.Sprintf("%v %% of all packets dropped for %v; deaths are counted by observer and node, all are healthy",

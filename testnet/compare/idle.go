@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// idleMeasure counts what nodes cost when nothing happens.
+// idleMeasure measures the resource usage of idle nodes.
 func idleMeasure(o options) measure {
 	return measure{name: "idle", nodes: 128, needs: needsMeter, idle: true,
 		what: fmt.Sprintf("for %v, %v after the start; bytes sent are those of each node's interface, with Ethernet's headers",
@@ -17,7 +17,7 @@ func idleMeasure(o options) measure {
 		run: idle}
 }
 
-// sample is what a node has used so far.
+// sample is a node's cumulative resource usage.
 type sample struct {
 	usage
 	sent traffic
@@ -37,14 +37,14 @@ func (cl *cluster) samples() ([]sample, error) {
 	return out, nil
 }
 
-// costs are what each node has used a second, by index.
+// costs holds the resource usage of each node, by index.
 type costs struct {
-	bytes, packets []float64 // sent
+	bytes, packets []float64 // sent per second
 	cpu            []float64 // percent of a core
-	rss            []float64 // MiB, in the end
+	rss            []float64 // MiB, at the end
 }
 
-// costs watches the nodes for d.
+// costs measures the nodes' resource usage over d.
 func (cl *cluster) costs(ctx context.Context, d time.Duration) (c costs, err error) {
 	before, err := cl.samples()
 	if err != nil {

@@ -13,17 +13,17 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// lanPort is where every host of a LAN listens: p2pnode's own default.
+// lanPort is the port on which every host of a LAN listens. It is p2pnode's default.
 const lanPort = 4747
 
-// lan is a network of package lab: each node is a host with an interface of its own, which counts what it sends.
+// lan is a network from package lab. Each node has its own host and interface, whose counters show what it sends.
 type lan struct {
 	*lab.Lab
-	first int // the host of node 0
+	first int // host number of node 0
 	kind  string
 }
 
-// newPrivateLAN is a site: n hosts with private addresses, behind one router.
+// newPrivateLAN creates n hosts with private addresses behind one NAT.
 func newPrivateLAN(n int) (network, error) {
 	l, err := lab.New(1)
 	if err != nil {
@@ -36,7 +36,8 @@ func newPrivateLAN(n int) (network, error) {
 	return lan{l, first, "private"}, nil
 }
 
-// newPublicLAN is n hosts with addresses of the Internet. Between those p2pnode speaks QUIC, and TCP between private ones.
+// newPublicLAN creates n hosts with public addresses. p2pnode uses QUIC between public addresses, and TCP between
+// private ones.
 func newPublicLAN(n int) (network, error) {
 	l, err := lab.New(n)
 	return lan{l, 0, "public"}, err
@@ -64,7 +65,7 @@ func (l lan) sent(i int) (traffic, error) {
 	var err error
 	if doErr := l.Do(l.first+i, func() {
 		var f *os.File
-		if f, err = os.Open("/proc/thread-self/net/dev"); err != nil { // of the host's namespace, where this runs
+		if f, err = os.Open("/proc/thread-self/net/dev"); err != nil { // this thread is in the host's namespace
 			return
 		}
 		defer f.Close()
@@ -75,7 +76,8 @@ func (l lan) sent(i int) (traffic, error) {
 	return n, err
 }
 
-// parseSent finds what an interface has sent in /proc/net/dev: the ninth and the tenth number of its line.
+// parseSent reads an interface's transmit counters from /proc/net/dev. They are the ninth and tenth numbers on its
+// line.
 func parseSent(dev io.Reader, name string) (sent traffic, err error) {
 	lines := bufio.NewScanner(dev)
 	for lines.Scan() {

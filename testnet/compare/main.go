@@ -32,30 +32,31 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-// defaultDegree is how many connections libp2p alone keeps when p2pnode was not measured before it: p2pnode's target.
+// defaultDegree is the number of connections of a plain libp2p host if p2pnode was not measured first. It is p2pnode's
+// target.
 const defaultDegree = 8
 
 // loadMeasures are the measures of throughput and capacity.
 const loadMeasures = "throughput,burst,form,put,list,watch"
 
-// options are what the caller chose.
+// options holds the command-line flags.
 type options struct {
-	measures, contenders string // names with commas; "": all
-	nodes                int    // 0: as each measure says
+	measures, contenders string // comma-separated names; empty for all
+	nodes                int    // 0 for each measure's default
 	net                  string // auto, private, public or loopback
 	json                 bool
-	p2pnode              string // program; "": built from this repository
-	programs             string // directory; "": a temporary one
+	p2pnode              string // path of the binary; empty to build it from this repository
+	programs             string // directory for the binaries; empty for a temporary one
 	plot                 string // file for the curve; "": none
 	crowdFlags           string // further flags of ./crowd, separated by spaces
 	networks             int    // of spread
 	keep                 bool
 	seed                 uint64
 
-	faults   int           // of crash and silent
-	patience time.Duration // for all to see one
-	settle   time.Duration // before each crash
-	recovery time.Duration // before each other fault: p2pnode is slow to call anybody dead for up to 30 s after its start
+	faults   int           // number of faults in the measures crash and silent
+	patience time.Duration // time limit for all nodes to detect a fault
+	settle   time.Duration // delay before each crash
+	recovery time.Duration // delay before other faults: p2pnode detects failures more slowly for up to 30 s after its start
 
 	freeze, after time.Duration
 
@@ -140,9 +141,9 @@ func main() {
 	}
 }
 
-// run compares, and writes each table when it is complete.
+// run runs the comparison, and writes each table as soon as it is complete.
 func run(ctx context.Context, o options) (err error) {
-	dir, err := os.MkdirTemp("", "compare") // short: paths of sockets end at 107 bytes
+	dir, err := os.MkdirTemp("", "compare") // a short path, because socket paths are limited to 107 bytes
 	if err != nil {
 		return err
 	}
@@ -209,7 +210,7 @@ func run(ctx context.Context, o options) (err error) {
 	return nil
 }
 
-// networks says how the network of a cluster is made.
+// networks returns the function that creates a network of the given kind.
 func networks(kind string) (func(n int) (network, error), error) {
 	unavailable := lab.Available()
 	if kind == "loopback" || kind == "auto" && unavailable != nil {

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// startWait bounds the start of a cluster, and its becoming whole again.
+// startWait is the time limit for a cluster to start, or to recover from a fault.
 const startWait = 5 * time.Minute
 
-// measure is one thing that is measured of every contender alike.
+// measure is an experiment that is run in the same way for every contender.
 type measure struct {
 	name     string
-	what     string // in words, for the report
-	nodes    int    // unless the caller says otherwise
+	what     string // description for the report
+	nodes    int    // default cluster size
 	needs    need
 	family   family
 	tracking bool // only contenders with a list of members take part
@@ -28,7 +28,7 @@ type measure struct {
 	run      func(ctx context.Context, s *session, cl *cluster) ([]figure, error)
 }
 
-// need is what a measure wants of its network.
+// need is a capability that a measure requires of its network.
 type need int
 
 const (
@@ -37,7 +37,7 @@ const (
 	needsBreaker
 )
 
-// meets says whether net has it.
+// meets reports whether net has the capability n.
 func (n need) meets(net network) bool {
 	switch n {
 	case needsMeter:
@@ -58,20 +58,20 @@ type session struct {
 	progress io.Writer
 	crowd    string // path of the program
 	makeNet  func(n int) (network, error)
-	degree   int // connections that p2pnode kept when it was idle; libp2p alone keeps as many
+	degree   int // number of connections that idle p2pnode kept, which the plain libp2p hosts copy
 
 	releasedCrowd func() (path string, err error) // builds it on first use
 }
 
 func (s *session) say(format string, args ...any) { fmt.Fprintf(s.progress, format+"\n", args...) }
 
-// choose returns the random numbers of a measure: the same for each contender.
+// choose returns the random source for a measure. It yields the same numbers for each contender.
 func (s *session) choose(m string) *rand.Rand {
 	return rand.New(rand.NewPCG(s.seed, uint64(len(m))<<8|uint64(m[0])))
 }
 
-// compare runs a measure for all contenders, one after the other. A contender that fails has its error in its row, and
-// failed is true; err is only for what ends the whole run.
+// compare runs a measure for each contender in turn. If a contender fails, its row holds the error and failed is true.
+// err is set only for errors that abort the whole run.
 func (s *session) compare(ctx context.Context, m measure, all []*contender) (t table, failed bool, err error) {
 	n := m.nodes
 	if s.nodes > 0 && (m.family == processes || m.family == crowds) {
@@ -101,7 +101,7 @@ func (s *session) compare(ctx context.Context, m measure, all []*contender) (t t
 	return t, failed, nil
 }
 
-// one runs a measure for one contender, in a network of its own.
+// one runs a measure for one contender on a new network.
 func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figures []figure, what string, err error) {
 	hosts := n
 	if m.family == crowds {
@@ -149,7 +149,7 @@ func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figu
 	return figures, what, err
 }
 
-// pause waits, or returns the context's error.
+// pause sleeps for d. It returns the context's error if ctx is done first.
 func pause(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -161,7 +161,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// others are all running nodes but i.
+// others returns the names of all running nodes except node i.
 func (cl *cluster) others(i int) map[string]bool {
 	out := map[string]bool{}
 	for j, m := range cl.members {
@@ -172,7 +172,7 @@ func (cl *cluster) others(i int) map[string]bool {
 	return out
 }
 
-// measures are those of the comparison, with the options' durations in their words.
+// measures returns all measures. Their descriptions include the durations from o.
 func measures(o options) []measure {
 	return slices.Concat([]measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
@@ -180,7 +180,8 @@ func measures(o options) []measure {
 	}, groupMeasures(o), crowdMeasures(o), curveMeasures(), storeMeasures())
 }
 
-// named are the items that a list with commas names, in the order of all; an unknown name is an error.
+// named returns the items selected by a comma-separated list of names, in the order of all. An unknown name is an
+// error.
 func named[T any](all []T, name func(T) string, list string) ([]T, error) {
 	if list == "" {
 		return all, nil

@@ -9,40 +9,41 @@ import (
 	"strconv"
 )
 
-// network is where the nodes of a cluster live. Node indices begin at 0.
+// network hosts the nodes of a cluster. Node indices begin at 0.
 type network interface {
-	// what says in a few words what it is, for the report.
+	// what returns a short description for the report.
 	what() string
-	// place is where node i listens, over TCP and UDP.
+	// place returns the address on which node i listens, over TCP and UDP.
 	place(i int) netip.AddrPort
-	// profile is the profile of a p2pnode there; "" is its default.
+	// profile returns the p2pnode profile for this network, or "" for the default.
 	profile() string
-	// run starts cmd at the place of node i.
+	// run starts cmd on node i's host.
 	run(i int, cmd *exec.Cmd) error
-	// close removes the network when all its processes have ended.
+	// close removes the network. Call it after all its processes have exited.
 	close() error
 }
 
 // meter is a network that counts what each node sends.
 type meter interface{ sent(i int) (traffic, error) }
 
-// traffic is packets, and their bytes with all headers from Ethernet's on.
+// traffic counts packets and their bytes, including all headers from Ethernet up.
 type traffic struct{ bytes, packets uint64 }
 
-// breaker is a network that can be broken.
+// breaker is a network that can inject faults.
 type breaker interface {
-	// silence drops all packets from and to node i from now on; heal ends that.
+	// silence drops all packets from and to node i until heal is called.
 	silence(i int) error
 	heal(i int) error
-	// lose drops each packet with that probability, in percent, from now on; 0: none.
+	// lose drops each packet with the given probability, in percent. Zero turns loss off.
 	lose(percent float64) error
 }
 
-// loopback is this machine's: no root, but nothing is counted and nothing can be broken.
+// loopback is the network on this machine's loopback interface. It needs no root, but cannot count traffic or inject
+// faults.
 type loopback struct{ ports []int }
 
-// Ports of nodes lie below those that Linux gives to outgoing connections (32768-60999), so that none is taken while its
-// node is down, and above those of testnets.
+// Node ports lie above those of testnets and below Linux's ephemeral range (32768-60999), so that no outgoing
+// connection takes a port while its node is down.
 const (
 	firstPort = 32000
 	lastPort  = 32767
@@ -87,5 +88,5 @@ func (l *loopback) place(i int) netip.AddrPort {
 
 func (l *loopback) run(_ int, cmd *exec.Cmd) error { return cmd.Start() }
 
-// errNeedsLab says why a measure was left out.
+// errNeedsLab is the reason for skipping a measure on loopback.
 var errNeedsLab = errors.New("needs a network that can be counted or broken: -net private or public")

@@ -13,11 +13,11 @@ import (
 
 const (
 	spinnersPerCore = 2
-	spinnerNice     = -20 // one weighs as much as 87 ordinary threads
+	spinnerNice     = -20 // one such thread has the scheduler weight of 87 ordinary ones
 )
 
-// overloadMeasure has other programs take the processor from all nodes for a while. It counts who was declared dead by whom, and
-// whether the nodes come to rest when they have it again.
+// overloadMeasure starves all nodes of CPU for a while. It counts which nodes are declared dead by which, and checks
+// whether the nodes return to idle afterwards.
 func overloadMeasure(o options) measure {
 	return measure{name: "overload", nodes: 128, needs: needsMeter,
 		what: fmt.Sprintf("%d busy loops a core at nice %d for %v, then twice as long without them, of which the second half is \"after\"; "+
@@ -60,7 +60,7 @@ func overload(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	}, cl.anyEnded()
 }
 
-// spin runs n busy loops for d. They end with this program at the latest.
+// spin runs n busy loops for d. They also exit if this program does.
 func spin(ctx context.Context, n int, d time.Duration) error {
 	for range n {
 		loop := exec.Command("sh", "-c", `while kill -0 "$PPID"; do :; done`)
@@ -68,7 +68,7 @@ func spin(ctx context.Context, n int, d time.Duration) error {
 			return fmt.Errorf("starting a busy loop: %w", err)
 		}
 		defer func() {
-			_ = loop.Process.Kill() // it has ended, if that fails
+			_ = loop.Process.Kill() // fails only if it has already exited
 			_ = loop.Wait()
 		}()
 		if err := syscall.Setpriority(syscall.PRIO_PROCESS, loop.Process.Pid, spinnerNice); err != nil {

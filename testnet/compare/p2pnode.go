@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	pollReady = 20 * time.Millisecond // a refused dial of a socket costs some 50 us
-	askWait   = 5 * time.Second       // for an answer on a full machine
+	pollReady = 20 * time.Millisecond // a refused dial of a socket costs about 50 us
+	askWait   = 5 * time.Second       // limit for an API response on a loaded machine
 )
 
-// p2pNode is a process `p2pnode run`, followed through its API.
+// p2pNode is a `p2pnode run` process that is observed through its API.
 type p2pNode struct {
 	name   string
 	binary string
 	cmd    *exec.Cmd
-	errors string // file
+	errors string // path of its stderr log
 	client *api.Client
 	id     string
 	gone   chan struct{} // closed when the process has ended
@@ -61,7 +61,8 @@ func (p *p2pNode) peers(ctx context.Context) (float64, error) {
 	return float64(status.Peers), err
 }
 
-// p2pnode starts nodes with the defaults of the network's profile and the settings NAME=VALUE in their environment.
+// p2pnode returns a starter for nodes with the defaults of the network's profile, and with the NAME=VALUE settings in
+// their environment.
 func p2pnode(binary string, settings ...string) starter {
 	var mu sync.Mutex
 	names := map[*cluster]map[string]string{} // id -> name
@@ -104,7 +105,7 @@ func p2pnode(binary string, settings ...string) starter {
 	}
 }
 
-// p2pnodeCommand is `p2pnode run` at the place of node i.
+// p2pnodeCommand returns the `p2pnode run` command for node i.
 func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int, socket string) (*exec.Cmd, error) {
 	args := []string{"run", "--home", filepath.Join(cl.dir, nodeName(i)), "--name", nodeName(i),
 		"--network", "compare", "--api", "unix:" + socket}
@@ -120,7 +121,7 @@ func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int
 	}
 	cmd := exec.Command(binary, args...)
 	cmd.Env = cleanEnvironment()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches the runner alone, which ends them
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the runner, which then stops the nodes
 	return cmd, nil
 }
 
@@ -130,7 +131,7 @@ func quicAddress(at netip.AddrPort) string {
 	return fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", at.Addr(), at.Port())
 }
 
-// dialAddress is the one of the two that p2pnode would choose.
+// dialAddress returns the TCP or QUIC address, whichever p2pnode would prefer.
 func dialAddress(at netip.AddrPort) string {
 	if at.Addr().IsPrivate() || at.Addr().IsLoopback() {
 		return tcpAddress(at)
@@ -138,7 +139,7 @@ func dialAddress(at netip.AddrPort) string {
 	return quicAddress(at)
 }
 
-// cleanEnvironment is this process's without what would configure p2pnode.
+// cleanEnvironment returns this process's environment without P2PNODE_ variables.
 func cleanEnvironment() []string {
 	var env []string
 	for _, e := range os.Environ() {
@@ -149,7 +150,7 @@ func cleanEnvironment() []string {
 	return env
 }
 
-// ready returns the node's id when it takes part in its network.
+// ready waits until the node's readiness probe succeeds, and returns its ID.
 func (p *p2pNode) ready(ctx context.Context) (string, error) {
 	tick := time.NewTicker(pollReady)
 	defer tick.Stop()
@@ -173,11 +174,11 @@ func (p *p2pNode) ready(ctx context.Context) (string, error) {
 	}
 }
 
-// watch enters the node's transitions into the log until its process ends.
+// watch records the node's member status changes in the cluster's log until its process exits.
 func (p *p2pNode) watch(cl *cluster, name func(id string) string) {
 	for t, err := range p.client.WatchMembers(context.Background()) {
 		if err != nil {
-			return // its process has ended, or is about to: the stream ends with nothing else
+			return // the stream fails only when the process is exiting
 		}
 		if subject := name(t.ID); subject != "" {
 			cl.log.add(p.name, event.Event{See: event.See(t.To), Node: subject})
@@ -185,8 +186,8 @@ func (p *p2pNode) watch(cl *cluster, name func(id string) string) {
 	}
 }
 
-// quietSetting is the environment variable of the setting quiet, read from the configuration that the binary explains by
-// `init`; "" when it has no such setting.
+// quietSetting returns the environment variable for the setting quiet, which it finds in the configuration file that
+// `init` writes. It returns "" if the binary has no such setting.
 func quietSetting(bin binaries) (string, error) {
 	home, err := os.MkdirTemp("", "init")
 	if err != nil {
@@ -205,7 +206,8 @@ func quietSetting(bin binaries) (string, error) {
 	return findSetting(string(f), "quiet"), nil
 }
 
-// findSetting is the environment variable of the setting of that name in a config.toml whose settings may be commented out.
+// findSetting returns the environment variable for the named setting in a config.toml, even if the setting is commented
+// out.
 func findSetting(config, name string) string {
 	section := ""
 	lines := bufio.NewScanner(strings.NewReader(config))

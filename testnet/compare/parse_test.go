@@ -20,7 +20,7 @@ func TestProcessNameDoesNotMisleadTheStatParser(t *testing.T) {
 	}
 }
 
-func TestSentBytesAreReadOfTheRightInterface(t *testing.T) {
+func TestSentBytesAreReadFromTheNamedInterface(t *testing.T) {
 	const dev = `Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
     lo:     100       1    0    0    0     0          0         0      200       1    0    0    0     0       0          0
@@ -33,7 +33,7 @@ func TestSentBytesAreReadOfTheRightInterface(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestSettingIsFoundWhereverItStands(t *testing.T) {
+func TestSettingIsFoundInAnySectionEvenIfCommentedOut(t *testing.T) {
 	const config = `profile = "lan"  # quiet = no
 
 [node]
@@ -48,7 +48,7 @@ func TestSettingIsFoundWhereverItStands(t *testing.T) {
 	require.Empty(t, findSetting(config, "loud"))
 }
 
-func TestLastWordsOfACrashAreItsReason(t *testing.T) {
+func TestCrashReasonIsExtractedFromTheLog(t *testing.T) {
 	require.Equal(t, "panic: boom", lastWords("started\npanic: boom\n\ngoroutine 1 [running]:\nmain.main()\n"))
 	require.Equal(t, "fatal error: all goroutines are asleep", lastWords("fatal error: all goroutines are asleep\n\ngoroutine 1\n"))
 	require.Equal(t, "port 7 is taken", lastWords("started\nport 7 is taken\n"))
@@ -61,7 +61,7 @@ func TestRingGivesEachNodeAnEvenNumberOfConnections(t *testing.T) {
 	}
 }
 
-func TestRingDialsEachPairOnceInWhateverOrderItsNodesCome(t *testing.T) {
+func TestRingDialsEachPairOnceInAnyStartOrder(t *testing.T) {
 	const n, degree = 10, 4
 	r := newRing(n, degree)
 	connections := map[string]int{}
@@ -78,7 +78,7 @@ func TestRingDialsEachPairOnceInWhateverOrderItsNodesCome(t *testing.T) {
 	}
 }
 
-func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
+func TestInvalidFlagsAreRejected(t *testing.T) {
 	for _, bad := range [][]string{
 		{"-nodes", "1"}, {"-nodes", "-3"}, {"-faults", "0"}, {"-net", "wan"}, {"-loss", "120"}, {"-idle", "0s"}, {"extra"},
 	} {
@@ -97,7 +97,7 @@ func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
 	require.Subset(t, names[13:], strings.Split(loadMeasures, ","))
 }
 
-func TestNamesChooseInTheOrderOfAll(t *testing.T) {
+func TestSelectionByNameKeepsTheOriginalOrder(t *testing.T) {
 	all, self := []string{"a", "b", "c"}, func(s string) string { return s }
 	got, err := named(all, self, "c,a")
 	require.NoError(t, err)

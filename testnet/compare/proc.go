@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// clockTick is the unit of times in /proc/PID/stat: sysconf(_SC_CLK_TCK), which is 100 a second on every Linux since 2.6.
+// clockTick is the unit of times in /proc/PID/stat: sysconf(_SC_CLK_TCK), which is 100 per second on every Linux since
+// 2.6.
 const clockTick = 10 * time.Millisecond
 
-// usage is what a process has used since its start, and holds now.
+// usage is a process's CPU time since its start, and its current resident memory.
 type usage struct {
-	cpu time.Duration // of all its threads, user and system, rounded down to clockTick
+	cpu time.Duration // user and system time of all threads, rounded down to clockTick
 	rss int64         // bytes
 }
 
@@ -37,8 +38,8 @@ func privateBytes(pid int) (int64, error) {
 	return (resident - shared) * int64(os.Getpagesize()), err
 }
 
-// parseStat reads a line of /proc/PID/stat. The name of the program, in parentheses, may hold anything, so fields count from
-// its end, where the third one stands.
+// parseStat parses /proc/PID/stat. The program's name, in parentheses, may contain any character, so fields are counted
+// from the last ")", which precedes field 3.
 func parseStat(stat string, pageSize int64) (usage, error) {
 	i := strings.LastIndexByte(stat, ')')
 	fields := strings.Fields(stat[i+1:])
@@ -46,7 +47,7 @@ func parseStat(stat string, pageSize int64) (usage, error) {
 		return usage{}, errors.New("/proc/PID/stat has an unknown form")
 	}
 	var n [3]int64
-	for j, field := range []int{14, 15, 24} { // utime, stime, rss: numbers of proc(5)
+	for j, field := range []int{14, 15, 24} { // utime, stime and rss, as numbered in proc(5)
 		var err error
 		if n[j], err = strconv.ParseInt(fields[field-3], 10, 64); err != nil {
 			return usage{}, fmt.Errorf("field %d of /proc/PID/stat: %w", field, err)

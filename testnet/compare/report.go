@@ -9,31 +9,31 @@ import (
 	"text/tabwriter"
 )
 
-// figure is one number of a contender.
+// figure is one measured value of a contender.
 type figure struct {
-	name   string // as the column has it, and JSON with _ for spaces
+	name   string // column heading; its JSON key has _ for spaces
 	value  float64
-	unit   string // "s", "B/s", "% of a core", "MiB"; "": a count
-	digits int    // behind the point
-	ratio  bool   // to be shown against the reference too
+	unit   string // "s", "B/s", "% of a core" or "MiB"; empty for a count
+	digits int    // decimal places
+	ratio  bool   // also show it relative to the reference
 }
 
-// row is a contender in one measure.
+// row is the result of one measure for one contender.
 type row struct {
 	contender string
-	figures   []figure // none: see note
+	figures   []figure // if empty, see note
 	note      string   // why there are no figures
 }
 
-// table is one measure of all contenders. The rows that have figures have the same ones in the same order.
+// table is the result of one measure for all contenders. Rows that have figures have the same ones in the same order.
 type table struct {
 	measure string
-	what    string // what was done, in words
+	what    string // description of the measure
 	nodes   int
 	rows    []row
 }
 
-// against is f as a multiple of the reference's figure of that name; ok is false when there is nothing to divide by.
+// against returns f divided by the reference's figure of the same name. ok is false if there is no such ratio.
 func (t table) against(contender string, f figure) (ratio float64, ok bool) {
 	if !f.ratio || contender == reference || math.IsNaN(f.value) {
 		return 0, false
@@ -51,7 +51,7 @@ func (t table) against(contender string, f figure) (ratio float64, ok bool) {
 	return 0, false
 }
 
-// writeText writes the table as people read it. A figure that is a ratio to the reference's has it in parentheses.
+// writeText writes the table as text. Ratios to the reference follow their figures in parentheses.
 func (t table) writeText(w io.Writer) error {
 	fmt.Fprintf(w, "%s, %d nodes: %s\n", t.measure, t.nodes, t.what)
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -102,7 +102,7 @@ func (f figure) text() string {
 	return s
 }
 
-// shortRatio has two digits that count.
+// shortRatio formats r with two significant digits, or as a whole number if it is larger.
 func shortRatio(r float64) string {
 	switch {
 	case r < 0.095:
@@ -116,17 +116,17 @@ func shortRatio(r float64) string {
 	}
 }
 
-// line is a row as JSON.
+// line is the JSON form of a row.
 type line struct {
 	Measure   string              `json:"measure"`
 	Nodes     int                 `json:"nodes"`
 	Contender string              `json:"contender"`
-	Figures   map[string]*float64 `json:"figures,omitempty"` // null: none, as of a death that nobody saw
+	Figures   map[string]*float64 `json:"figures,omitempty"` // null if there is no value, as for an undetected death
 	Against   map[string]float64  `json:"against_p2pnode,omitempty"`
 	Note      string              `json:"note,omitempty"`
 }
 
-// writeJSON writes a line of JSON a row.
+// writeJSON writes one line of JSON per row.
 func (t table) writeJSON(w io.Writer) error {
 	enc := json.NewEncoder(w)
 	for _, r := range t.rows {
@@ -148,7 +148,7 @@ func (t table) writeJSON(w io.Writer) error {
 	return nil
 }
 
-// unitKeys are units as JSON names have them.
+// unitKeys maps units to the suffixes of JSON keys.
 var unitKeys = map[string]string{"": "", "s": "_s", "B/s": "_bytes_per_s", "% of a core": "_percent", "MiB": "_mib"}
 
 func (f figure) key() string {

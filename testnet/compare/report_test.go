@@ -52,7 +52,7 @@ func TestNamesInJSONEndWithTheUnit(t *testing.T) {
 	}
 }
 
-func TestRatiosHaveTwoDigitsThatCount(t *testing.T) {
+func TestRatiosHaveTwoSignificantDigits(t *testing.T) {
 	for want, r := range map[string]float64{"0.012": 0.0123, "0.19": 0.187, "1.1": 1.08, "9.4": 9.44, "12": 11.7, "154": 154.4} {
 		require.Equal(t, want, shortRatio(r))
 	}

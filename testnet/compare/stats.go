@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// quantile is the value below which a share q of values lies, by nearest rank; NaN when there are none.
+// quantile returns the q-quantile of values by the nearest-rank method, or NaN if there are none.
 func quantile(values []float64, q float64) float64 {
 	if len(values) == 0 {
 		return math.NaN()
@@ -16,7 +16,7 @@ func quantile(values []float64, q float64) float64 {
 	return sorted[min(max(rank, 0), len(sorted)-1)]
 }
 
-// mean is NaN when there are no values.
+// mean returns the mean of values, or NaN if there are none.
 func mean(values []float64) float64 {
 	sum := 0.0
 	for _, v := range values {
@@ -25,11 +25,11 @@ func mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// pair is who said it, of whom.
+// pair identifies a report by its observer and its subject.
 type pair struct{ observer, subject string }
 
-// firsts is how long after start each of the observers first said it of subject, in seconds; observers that never did
-// are not in it.
+// firsts returns, for each observer, the seconds from start to its first report about subject. Observers without a
+// report are omitted.
 func firsts(seen []sighting, start time.Time, subject string, observers map[string]bool) map[string]float64 {
 	out := map[string]float64{}
 	for _, g := range seen {
@@ -41,7 +41,7 @@ func firsts(seen []sighting, start time.Time, subject string, observers map[stri
 	return out
 }
 
-// verdicts counts different pairs of seen, and different subjects in them, by whether the subject is one of faulty.
+// verdicts counts distinct observer-subject pairs and distinct subjects, separately for healthy and faulty subjects.
 type verdicts struct{ healthyPairs, healthyNodes, faultyPairs, faultyNodes int }
 
 func judge(seen []sighting, faulty map[string]bool) verdicts {

@@ -29,7 +29,7 @@ func saw(after time.Duration, observer, subject string) sighting {
 	return sighting{at: noon.Add(after), observer: observer, subject: subject, see: event.Dead}
 }
 
-func TestOnlyTheFirstSightingOfAnObserverCounts(t *testing.T) {
+func TestOnlyTheFirstReportOfEachObserverCounts(t *testing.T) {
 	seen := []sighting{
 		saw(time.Second, "n1", "n3"), saw(2*time.Second, "n1", "n3"), saw(3*time.Second, "n2", "n3"),
 		saw(time.Second, "n2", "n4"), saw(time.Second, "n9", "n3"),
@@ -39,14 +39,14 @@ func TestOnlyTheFirstSightingOfAnObserverCounts(t *testing.T) {
 
 func TestDeathsAreCountedByPairAndByNode(t *testing.T) {
 	seen := []sighting{
-		saw(0, "n1", "n3"), saw(1, "n1", "n3"), saw(2, "n2", "n3"), // the frozen one, by two
+		saw(0, "n1", "n3"), saw(1, "n1", "n3"), saw(2, "n2", "n3"), // two observers report the frozen node
 		saw(3, "n1", "n4"), saw(4, "n1", "n5"), saw(5, "n2", "n5"),
 	}
 	require.Equal(t, verdicts{healthyPairs: 3, healthyNodes: 2, faultyPairs: 2, faultyNodes: 1}, judge(seen, map[string]bool{"n3": true}))
 	require.Equal(t, verdicts{healthyPairs: 5, healthyNodes: 3}, judge(seen, nil))
 }
 
-func TestOneFaultThatNotAllHaveSeenHasNoLastObserver(t *testing.T) {
+func TestFaultThatSomeObserversMissedHasNoCompletionTime(t *testing.T) {
 	every, last := enter(nil, nil, map[string]float64{"n1": 1, "n2": 3}, 2)
 	require.ElementsMatch(t, []float64{1, 3}, every)
 	require.Equal(t, []float64{3}, last)
@@ -55,7 +55,7 @@ func TestOneFaultThatNotAllHaveSeenHasNoLastObserver(t *testing.T) {
 	require.Equal(t, []float64{3}, last)
 }
 
-func TestSightingsKnowWhoIsSeenAliveNow(t *testing.T) {
+func TestAliveCountFollowsTheLatestReports(t *testing.T) {
 	s := newSightings()
 	s.add("n1", event.Event{See: event.Alive, Node: "n1"})
 	s.add("n1", event.Event{See: event.Alive, Node: "n2"})

@@ -11,8 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// accusations has a fleet of members accuse all honest nodes, each time after the newest proof of life that the node knows, and
-// every other time as if their machines refused connections.
+// accusations makes a fleet of members accuse all honest nodes, always based on the newest proof of life that the node
+// has. Every second round claims that their connections were refused.
 func accusations(e *enemy) turn {
 	const accusers = 16
 	f, n := newFleet(e), 0
@@ -37,7 +37,8 @@ func accusations(e *enemy) turn {
 	}
 }
 
-// proofs are accusations of all nodes under attack after the newest proof of life that the enemy's node has.
+// proofs returns accusations against all attacked nodes, based on the newest proofs of life that the enemy's target
+// has.
 func (e *enemy) proofs(ctx context.Context) ([]liveness.Accusation, error) {
 	t, err := e.greet(ctx)
 	if err != nil {

@@ -1,6 +1,6 @@
 package main
 
-// crowd is how many identities of one worker a node has to bear at one time, where they are kept.
+// crowd is how many identities of one worker stay connected at a time, in assaults that keep them.
 const crowd = 16
 
 var assaults = []assault{

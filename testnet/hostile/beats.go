@@ -10,17 +10,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// fleet is some owners that an enemy has made, and that beat as members do.
+// fleet is a set of fake owners that an enemy has created and that send beats like members.
 type fleet struct {
 	*enemy
 	owners []*owner
-	told   map[*owner]uint32 // newest beat that was revealed
-	beats  *talk             // stream of the enemy, who is a neighbour; nil while the node has neighbours enough
+	told   map[*owner]uint32 // newest beat revealed for each owner
+	beats  *talk             // the enemy's beat stream; nil while the node has enough neighbours
 }
 
 func newFleet(e *enemy) *fleet { return &fleet{enemy: e, told: map[*owner]uint32{}} }
 
-// due are the owners whose next beat is due, at most most, with that beat.
+// due returns up to most owners whose next beat is due, and those beats.
 func (f *fleet) due(now time.Time, most int) (owners []*owner, beats []wire.Beat) {
 	for _, o := range f.owners {
 		if k := o.beat(now); k > f.told[o] && len(beats) < most {
@@ -31,7 +31,7 @@ func (f *fleet) due(now time.Time, most int) (owners []*owner, beats []wire.Beat
 	return owners, beats
 }
 
-// grow makes n more owners known to the node.
+// grow creates n more owners and sends them to the node.
 func (f *fleet) grow(ctx context.Context, n int) error {
 	var members, main []wire.SyncUpdate
 	for range n {
@@ -45,7 +45,7 @@ func (f *fleet) grow(ctx context.Context, n int) error {
 	return f.teach(ctx, members, main)
 }
 
-// members makes owners that live on, more with each turn.
+// members creates more owners in each turn, and keeps them all alive.
 func members(e *enemy) turn {
 	const (
 		batch = 8
@@ -55,16 +55,16 @@ func members(e *enemy) turn {
 	return func(ctx context.Context) error {
 		if len(f.owners) < most {
 			if err := f.grow(ctx, batch); err != nil {
-				f.siege.refused(f.assault, err) // those that are there live on
+				f.siege.refused(f.assault, err) // the existing owners stay alive
 			}
 		}
 		return f.live(ctx)
 	}
 }
 
-// live has the fleet prove that it lives: by its beats, which go out with the enemy's own, or else by new digests.
+// live keeps the fleet alive. It sends the owners' beats on the enemy's beat stream or, without one, new digests.
 func (f *fleet) live(ctx context.Context) error {
-	const batch = 8 // digests: a beat costs nothing beside them
+	const batch = 8 // digests per turn; beats are much cheaper
 	if f.beats == nil {
 		f.beats = f.neighbour(ctx)
 	}
@@ -85,7 +85,7 @@ func (f *fleet) live(ctx context.Context) error {
 	return nil
 }
 
-// neighbour opens a beat stream; nil when the node does not take it.
+// neighbour opens a beat stream. It returns nil if the node refuses it.
 func (e *enemy) neighbour(ctx context.Context) *talk {
 	t, err := e.open(ctx, e.protocol("beat"))
 	if err != nil {
@@ -100,7 +100,7 @@ func (e *enemy) neighbour(ctx context.Context) *talk {
 	return t
 }
 
-// drain reads what comes until the stream ends.
+// drain discards data until the stream ends.
 func drain(s network.Stream) {
 	b := make([]byte, 4096)
 	for {

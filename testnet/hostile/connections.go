@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// identities does nothing but to be there: each turn is of another one.
+// identities only connects, with a new identity for each turn.
 func identities(e *enemy) turn {
 	return func(context.Context) error {
 		e.sent(1)
@@ -25,7 +25,7 @@ func identities(e *enemy) turn {
 	}
 }
 
-// halfOpen opens streams until the node has enough of them, and says the first byte of a length on each.
+// halfOpen opens streams until the node refuses more, and sends only the first byte of a length prefix on each.
 func halfOpen(e *enemy) turn {
 	beginning := []byte{0x80}
 	return e.opens(map[protocol.ID][]byte{
@@ -40,7 +40,7 @@ func halfOpen(e *enemy) turn {
 	})
 }
 
-// promises opens streams like halfOpen, and sends on each the largest frame that there may be but for its last byte.
+// promises opens streams like halfOpen, and sends on each a frame of the maximum size without its last byte.
 func promises(e *enemy) turn {
 	frame := func(size uint64) []byte { return append(binary.AppendUvarint(nil, size), make([]byte, size-1)...) }
 	return e.opens(map[protocol.ID][]byte{
@@ -52,7 +52,8 @@ func promises(e *enemy) turn {
 	})
 }
 
-// opens opens one stream of each protocol in every turn, says the beginning, and leaves it; without a protocol, before one is agreed.
+// opens returns a turn that opens one stream per protocol, writes the given bytes, and leaves it open. The empty
+// protocol stands for a stream that is still negotiating.
 func (e *enemy) opens(beginnings map[protocol.ID][]byte) turn {
 	return func(ctx context.Context) error {
 		for id, beginning := range beginnings {
@@ -85,7 +86,8 @@ func (e *enemy) leaveOpen(ctx context.Context, id protocol.ID, beginning []byte)
 	return err
 }
 
-// sockets begins connections that come to nothing: on TCP it says nothing, on QUIC what no key opens.
+// sockets starts connections that never complete: on TCP it sends nothing, and on QUIC a packet that cannot be
+// decrypted.
 func sockets(e *enemy) turn {
 	const batch = 16
 	return func(ctx context.Context) error {
@@ -110,15 +112,15 @@ func sockets(e *enemy) turn {
 	}
 }
 
-// initial is the first packet of a QUIC connection as far as it can be read without its keys: RFC 9000, 17.2.2.
+// initial returns a QUIC Initial packet with a valid header and a random payload. See RFC 9000, 17.2.2.
 func initial() []byte {
-	const size = 1200 // the least that a server takes
+	const size = 1200 // the minimum that a server accepts
 	b := make([]byte, size)
 	rand.Read(b)
 	b[0] = 0xc0 | b[0]&0x0f
 	binary.BigEndian.PutUint32(b[1:], 1)
-	b[5] = 8                                             // length of the destination's id
-	b[14] = 8                                            // and of the source's
+	b[5] = 8                                             // length of the destination connection ID
+	b[14] = 8                                            // length of the source connection ID
 	b[23] = 0                                            // no token
 	binary.BigEndian.PutUint16(b[24:], 0x4000|(size-26)) // bytes that follow
 	return b

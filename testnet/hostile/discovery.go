@@ -20,7 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/discovery"
 )
 
-// nowhere are two ports of loopback on which nothing listens.
+// nowhere returns two loopback addresses on which nothing listens.
 func nowhere() []multiaddr.Multiaddr {
 	var addrs []multiaddr.Multiaddr
 	a, b := rand.IntN(256), rand.IntN(256)
@@ -30,7 +30,7 @@ func nowhere() []multiaddr.Multiaddr {
 	return addrs
 }
 
-// record is a signed peer record of the owner, the newest that it ever made.
+// record returns a signed peer record for the owner, newer than all its earlier ones.
 func (o *owner) record(addrs []multiaddr.Multiaddr) []byte {
 	o.records = uint64(time.Now().UnixNano())
 	envelope, err := record.Seal(&peer.PeerRecord{PeerID: o.peer, Addrs: addrs, Seq: o.records}, o.key)
@@ -40,8 +40,8 @@ func (o *owner) record(addrs []multiaddr.Multiaddr) []byte {
 	return b
 }
 
-// peers asks the node for peers over and over, and answers its questions with invented ones. It stays when it is refused, lest the
-// node ask somebody else.
+// peers keeps requesting peers from the node, and answers the node's requests with fake peers. It stays connected when
+// it is refused, so that the node keeps asking it.
 func peers(e *enemy) turn {
 	e.host.SetStreamHandler(e.protocol("peers"), func(s network.Stream) {
 		defer s.Close()
@@ -55,7 +55,7 @@ func peers(e *enemy) turn {
 	}
 }
 
-// ask is one exchange of peers that the enemy opens, in which it wants all.
+// ask starts one peer exchange and requests every record.
 func (e *enemy) ask(ctx context.Context) error {
 	t, err := e.open(ctx, e.protocol("peers"))
 	if err != nil {
@@ -76,7 +76,7 @@ func (e *enemy) ask(ctx context.Context) error {
 	return t.over()
 }
 
-// offer answers one exchange of peers, as package discovery describes it, with as many as are asked for.
+// offer serves one peer exchange, as described in package discovery, with as many fake peers as were requested.
 func (e *enemy) offer(t *talk) error {
 	var most [1]byte
 	if _, err := io.ReadFull(t.Stream, most[:]); err != nil {
@@ -89,7 +89,7 @@ func (e *enemy) offer(t *talk) error {
 		key := sha256.Sum256([]byte(invented.peer))
 		answer = append(answer, key[:8]...)
 		answer = binary.BigEndian.AppendUint64(answer, invented.records)
-		answer = append(answer, 0, 0) // seconds since it was met
+		answer = append(answer, 0, 0) // age: seconds since the peer was last connected
 	}
 	if _, err := t.Write(answer); err != nil {
 		return err
@@ -110,7 +110,8 @@ func (e *enemy) offer(t *talk) error {
 	return err
 }
 
-// dht has the node store providers of endless keys, asks it for others, and answers its questions with invented peers.
+// dht sends the node provider records for ever new keys, queries it for other keys, and answers its queries with fake
+// peers.
 func dht(e *enemy) turn {
 	const batch = 16
 	e.host.SetStreamHandler(e.protocol("kad"), func(s network.Stream) {
@@ -153,7 +154,7 @@ func dht(e *enemy) turn {
 	}
 }
 
-// mislead answers questions of the node's DHT.
+// mislead answers the node's DHT queries with fake peers.
 func (e *enemy) mislead(t *talk) error {
 	const closer = 20
 	for {

@@ -23,26 +23,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// patience bounds whatever an enemy waits for.
+// patience is the timeout of every operation of an enemy.
 const patience = 10 * time.Second
 
-// noDeadline is for a stream that may be silent for long.
+// noDeadline clears the deadline of a stream that may be idle for a long time.
 var noDeadline time.Time
 
 var errDial = errors.New("cannot connect")
 
-// enemy is one identity that attacks one node. Only one goroutine uses it, but for the handlers of streams that the node opens.
+// enemy is one identity that attacks one node. Only one goroutine uses it, apart from the handlers of inbound streams.
 type enemy struct {
 	siege   *siege
-	*owner  // who it is
+	*owner  // its identity
 	assault string
-	node    peer.AddrInfo // with the one address that it uses
+	node    peer.AddrInfo // the target, with only the address that this enemy dials
 	host    host.Host
-	gossips network.Stream // nil until it gossips
-	ends    []func()       // of what it has open beside the host
+	gossips network.Stream // its gossipsub stream; nil until first used
+	ends    []func()       // functions that close its resources other than the host
 }
 
-// newEnemy makes the i-th identity of an assault; successive ones take successive addresses of the node.
+// newEnemy creates identity number i of an assault. Successive identities use successive addresses of the node.
 func (s *siege) newEnemy(assault string, node peer.AddrInfo, i int) *enemy {
 	e := &enemy{siege: s, owner: newOwner(s.network, hour), assault: assault}
 	e.node = peer.AddrInfo{ID: node.ID, Addrs: []multiaddr.Multiaddr{node.Addrs[i%len(node.Addrs)]}}
@@ -74,15 +74,15 @@ func (e *enemy) connect(ctx context.Context) error {
 	return nil
 }
 
-// sent counts n things of the kind that the assault is about.
+// sent adds n to the assault's count of items sent.
 func (e *enemy) sent(n int) { e.siege.count(e.assault, func(t *tally) { t.Sent += n }) }
 
-// protocol is one of the network's own: sync, beat, peers or kad.
+// protocol returns the ID of one of the network's protocols: sync, beat, peers or kad.
 func (e *enemy) protocol(name string) protocol.ID {
 	return protocol.ID(discovery.Rendezvous(e.network) + "/" + name + "/1.0.0")
 }
 
-// open opens a stream on which all is to be done within patience.
+// open opens a stream with a deadline of patience.
 func (e *enemy) open(ctx context.Context, id protocol.ID) (*talk, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -93,7 +93,7 @@ func (e *enemy) open(ctx context.Context, id protocol.ID) (*talk, error) {
 	return newTalk(s), nil
 }
 
-// talk is a stream of frames behind their lengths.
+// talk is a stream of length-prefixed frames.
 type talk struct {
 	network.Stream
 	in  msgio.ReadCloser
@@ -101,11 +101,12 @@ type talk struct {
 }
 
 func newTalk(s network.Stream) *talk {
-	_ = s.SetDeadline(time.Now().Add(patience)) // fails on a stream that has ended, as all that follows does
+	_ = s.SetDeadline(time.Now().Add(patience)) // fails only on a closed stream, which later calls report
 	return &talk{s, msgio.NewVarintReaderSize(s, 1<<20), msgio.NewVarintWriter(s)}
 }
 
-// over closes the enemy's side and waits until the node has taken all: the error says that it has not.
+// over closes the enemy's side of the stream and waits until the node closes its own. An error means that the node did
+// not accept everything.
 func (t *talk) over() error {
 	if err := t.CloseWrite(); err != nil {
 		return err

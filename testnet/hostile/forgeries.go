@@ -11,33 +11,33 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// forgery is an update for a topic that is not what its owner signed for it, and who publishes it.
+// forgery is an update that its owner did not sign for the topic, and the identity that publishes it.
 type forgery struct {
 	by     *owner
 	update wire.Update
 }
 
-// forged are one forgery of each kind.
+// forged returns one forgery of each kind.
 func (e *enemy) forged(topic string) []forgery {
 	honest, err := replica.OwnerOf(e.node.ID)
 	must(err)
 	value := set("~/x", []byte("x"))
 	stolen, abroad, elsewhere := newOwner(e.network, 1), newOwner("elsewhere", 1), newOwner(e.network, 1)
-	stolen.id, stolen.self.ID, stolen.self.Generation = honest, honest, 1<<62 // the node's own state, years newer
+	stolen.id, stolen.self.ID, stolen.self.Generation = honest, honest, 1<<62 // claims to be a much newer state of the node itself
 	all := []forgery{{stolen, stolen.write(topic, value)}, {abroad, abroad.write(topic, value)}}
 	abroad.network = e.network
 	other := elsewhere.write(topic+"-2", value)
-	if topic != wire.Members { // digests of members alone have beats
+	if topic != wire.Members { // only digests on members have beat fields
 		all = append(all, forgery{elsewhere, other})
 	}
 	unsigned, changed := newOwner(e.network, 1), newOwner(e.network, 1)
 	all = append(all, forgery{unsigned, unsigned.write(topic, value)}, forgery{changed, changed.write(topic, value)})
 	all[len(all)-2].update.Signed.Signature[0] ^= 1
-	all[len(all)-1].update.Entries[0].Value = []byte("y") // not what the root is of
+	all[len(all)-1].update.Entries[0].Value = []byte("y") // no longer matches the Merkle root
 	return all
 }
 
-// forgeries offers what owners did not sign, by rumor and over sync.
+// forgeries sends forged updates, as rumors and over sync.
 func forgeries(e *enemy) turn {
 	return func(ctx context.Context) error {
 		rpc := &pubsubpb.RPC{}
@@ -52,13 +52,13 @@ func forgeries(e *enemy) turn {
 		}
 		all := e.forged(wire.Members)
 		e.sent(1)
-		// That the node ends this session is what a forgery is for. The next turn has another one.
+		// The node is expected to end this session. The next turn sends another forgery.
 		_ = e.teach(ctx, []wire.SyncUpdate{{Update: all[rand.IntN(len(all))].update}}, nil)
 		return nil
 	}
 }
 
-// equivocation publishes two states of each owner under one generation and version.
+// equivocation publishes two different states per owner with the same generation and version.
 func equivocation(e *enemy) turn {
 	const batch = 8
 	return func(ctx context.Context) error {

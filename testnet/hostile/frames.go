@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// broken are the beginnings of streams that no reader can go on with.
+// broken lists stream prefixes that no frame reader can accept.
 var broken = [][]byte{
 	append(binary.AppendUvarint(nil, 1<<62), "more than there is"...),
 	append(binary.AppendUvarint(nil, 64<<20), "more than it may be"...),
@@ -20,7 +20,7 @@ var broken = [][]byte{
 	{4, 0xff, 0xff, 0xff, 0xff},
 }
 
-// frames sends frames that are too long, cut off or none on every protocol, and then floods the node with good ones.
+// frames sends oversized, truncated and invalid frames on every protocol, and then floods the node with valid ones.
 func frames(e *enemy) turn {
 	ids := []protocol.ID{e.protocol("sync"), e.protocol("beat"), e.protocol("peers"), e.protocol("kad")}
 	return func(ctx context.Context) error {
@@ -37,7 +37,7 @@ func frames(e *enemy) turn {
 	}
 }
 
-// questions asks on one sync stream as much as may be asked, and hears nothing of the answers.
+// questions sends as many requests as possible on one sync stream, and never reads the responses.
 func (e *enemy) questions(ctx context.Context) error {
 	t, err := e.greet(ctx)
 	if err != nil {
@@ -50,14 +50,14 @@ func (e *enemy) questions(ctx context.Context) error {
 			f = &wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Digests: true}}
 		}
 		if t.say(f) != nil {
-			return nil // it has had enough of them, or cannot get rid of its answers
+			return nil // the node has ended the stream, or is blocked on sending its responses
 		}
 		e.sent(1)
 	}
 	return nil
 }
 
-// greedy says over and over that it holds nothing, and leaves the answers to the node.
+// greedy repeatedly claims to hold no state, and never reads the responses.
 func greedy(e *enemy) turn {
 	return func(ctx context.Context) error {
 		t, err := e.greet(ctx)

@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// rpc sends one message of gossipsub by hand, so that no pubsub of our own forbids it.
+// rpc writes one gossipsub RPC directly to the stream, because a real pubsub instance would refuse to send it.
 func (e *enemy) rpc(ctx context.Context, m *pubsubpb.RPC) error {
 	if e.gossips == nil {
 		t, err := e.open(ctx, pubsub.GossipSubID_v11)
@@ -34,7 +34,7 @@ func (e *enemy) rpc(ctx context.Context, m *pubsubpb.RPC) error {
 	return err
 }
 
-// message is an update as its owner publishes it on the topic, signed.
+// message returns the signed pubsub message with which the owner publishes u on topic.
 func (o *owner) message(topic string, u wire.Update) *pubsubpb.Message {
 	m := &pubsubpb.Message{
 		From: []byte(o.peer), Topic: new(replica.GossipTopic(o.network, topic)), Data: wire.MarshalUpdate(&u),
@@ -52,9 +52,9 @@ func (o *owner) signed(m *pubsubpb.Message) *pubsubpb.Message {
 	return m
 }
 
-// topics names topics that look like those of the network.
+// topics subscribes to random topic names that resemble those of the network.
 func topics(e *enemy) turn {
-	const names = 250 // a node of p2pnode ignores an RPC with more than 256
+	const names = 250 // p2pnode ignores an RPC with more than 256
 	return func(ctx context.Context) error {
 		subscribe, graft := &pubsubpb.RPC{}, &pubsubpb.ControlMessage{}
 		for range names {
@@ -68,11 +68,11 @@ func topics(e *enemy) turn {
 	}
 }
 
-// keys writes new ones as long as the enemy lives; the oldest make room.
+// keys writes new keys in each turn, and deletes the oldest to stay within the limit.
 func keys(e *enemy) turn {
 	const (
 		batch = 50                          // new keys in one turn
-		kept  = wire.MaxEntries*3/4 - batch // of them: the rest is room for tombstones
+		kept  = wire.MaxEntries*3/4 - batch // live keys; the rest of the limit is left for tombstones
 	)
 	n := 0
 	name := func(i int) string { return fmt.Sprintf("app/%s/%d", e.id, i) }
@@ -95,7 +95,7 @@ func keys(e *enemy) turn {
 	}
 }
 
-// published publishes owners of one key on each topic, with a value of so many bytes, who are not heard of again.
+// published publishes batch new owners per turn, each with a name and one value of size bytes. They then stay silent.
 func published(batch, size int) func(*enemy) turn {
 	return func(e *enemy) turn {
 		return func(ctx context.Context) error {
@@ -115,7 +115,7 @@ func published(batch, size int) func(*enemy) turn {
 	}
 }
 
-// floods publishes more good rumors of one owner than are taken.
+// floods publishes valid rumors of one owner faster than the rate limit allows.
 func floods(e *enemy) turn {
 	const batch = 50
 	return func(ctx context.Context) error {

@@ -10,7 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// descriptions tells the node over and over who the enemy is, each time another, and with the peer records of others.
+// descriptions keeps sending the node identify messages with different contents, some with the peer records of other
+// identities.
 func descriptions(e *enemy) turn {
 	const protocols, addrs = 60, 16
 	return func(ctx context.Context) error {

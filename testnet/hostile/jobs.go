@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
-// jobs submits endless jobs that are soon done, and says of each that it works on it.
+// jobs keeps submitting tiny jobs, and publishes a lease for each.
 func jobs(e *enemy) turn {
 	const batch = 4
 	return func(ctx context.Context) error {
@@ -28,7 +28,7 @@ func jobs(e *enemy) turn {
 	}
 }
 
-// job is a search that finds nothing, and a lease of it.
+// job returns the mutations that define a search without results, and a lease on it.
 func (o *owner) job() []gossipstate.Mutation {
 	job := nonce.Job{
 		Kind: sha256d.Kind{}.Name(), Payload: make([]byte, 76), Range: nonce.Range{End: 16}, Target: nonce.Target{31: 1}, Stop: nonce.All, Cell: 1,

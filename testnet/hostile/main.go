@@ -1,15 +1,16 @@
-// Command hostile only supports tests. It is a peer that means harm. It attacks the nodes of a p2pnode network in all
-// the ways that it knows, each under identities without end, and says at the end what it did and what was refused to
-// it. It is for networks of one's own.
+// Command hostile only supports tests. It is a malicious peer that attacks the nodes of a p2pnode network in several
+// ways, each with an unlimited supply of identities. At the end it reports what it sent and what the nodes refused. Use
+// it only on your own networks.
 //
 //	hostile -network NAME -for 10m MULTIADDR...
 //
-// The multiaddrs end with /p2p/ID. A node of which several are given is attacked at all of them, one identity here, the next there.
+// The multiaddrs end with /p2p/ID. If a node has several, successive identities attack it at different addresses.
 //
 //	flags -> siege --- one worker for each assault and node
 //	                     identity -> turn, turn, .. until the node ends it, or its time is over -> next identity
 //
-// An assault is a row in a table and a function. All that one invents of others leads to ports of loopback that nobody listens on.
+// Each assault is a row in a table and a function. The addresses of all fake peers are loopback ports on which nothing
+// listens.
 package main
 
 import (
@@ -73,7 +74,7 @@ func run() error {
 	return json.NewEncoder(os.Stdout).Encode(newSiege(*network, nodes, *rate).run(ctx, chosen))
 }
 
-// targets are the nodes that multiaddrs name, each with all of its addresses.
+// targets parses multiaddrs into nodes, each with all of its addresses.
 func targets(addrs []string) ([]peer.AddrInfo, error) {
 	var infos []peer.AddrInfo
 	for _, s := range addrs {
@@ -89,7 +90,7 @@ func targets(addrs []string) ([]peer.AddrInfo, error) {
 	return merged(infos), nil
 }
 
-// merged has one entry for each peer.
+// merged combines the entries that have the same peer ID.
 func merged(infos []peer.AddrInfo) []peer.AddrInfo {
 	var nodes []peer.AddrInfo
 	at := map[peer.ID]int{}
@@ -105,7 +106,7 @@ func merged(infos []peer.AddrInfo) []peer.AddrInfo {
 	return nodes
 }
 
-// choose finds assaults by their names, in the order of the table; all when none is named.
+// choose returns the named assaults in the order of the table, or all of them if names is empty.
 func choose(names string) ([]assault, error) {
 	if names == "" {
 		return assaults, nil

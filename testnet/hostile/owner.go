@@ -15,13 +15,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// beatEvery is the interval that self-made owners sign: the longest, so that few beats keep many of them alive.
+// beatEvery is the beat interval of fake owners. It is the maximum, so that few beats keep many owners alive.
 const beatEvery = wire.MaxBeatInterval
 
-// hour is how many beats those have who are to live on.
+// hour is the length of the beat chain of an owner that must stay alive: enough for an hour.
 const hour = uint32(time.Hour / beatEvery)
 
-// owner is an identity that signs what it likes, by all the rules unless an assault breaks one.
+// owner is a fake identity that signs arbitrary state. It follows the protocol unless an assault breaks a rule on
+// purpose.
 type owner struct {
 	key     crypto.PrivKey
 	peer    peer.ID
@@ -31,10 +32,10 @@ type owner struct {
 	born    time.Time
 	self    gossipstate.Self
 	states  map[string]*gossipstate.State // by topic
-	records uint64                        // number of its newest peer record
+	records uint64                        // sequence number of its newest peer record
 }
 
-// newOwner makes one whose chain has so many beats.
+// newOwner creates an owner whose beat chain has the given length.
 func newOwner(network string, beats uint32) *owner {
 	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
 	must(err)
@@ -50,19 +51,19 @@ func newOwner(network string, beats uint32) *owner {
 	return o
 }
 
-// beat is the number of the beat that is due.
+// beat returns the number of the beat that is due at now.
 func (o *owner) beat(now time.Time) uint32 {
 	return min(uint32(now.Sub(o.born)/beatEvery), o.chain.Length())
 }
 
-// must panics on an error that only a fault of this program can cause.
+// must panics on an error that only a bug in this program can cause.
 func must(err error) {
 	if err != nil {
 		panic(fmt.Sprintf("hostile: %v", err))
 	}
 }
 
-// binary8 is a number as eight bytes.
+// binary8 encodes n as eight big-endian bytes.
 func binary8(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func (o *owner) sign(message []byte) []byte {
@@ -71,7 +72,7 @@ func (o *owner) sign(message []byte) []byte {
 	return signature
 }
 
-// state is what the owner has on a topic.
+// state returns the owner's state on a topic, creating it if necessary.
 func (o *owner) state(topic string) *gossipstate.State {
 	if o.states[topic] == nil {
 		o.states[topic] = gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: o.network, Topic: topic}))
@@ -79,7 +80,7 @@ func (o *owner) state(topic string) *gossipstate.State {
 	return o.states[topic]
 }
 
-// write changes the owner's state on a topic, or renews its digest when there is no mutation, and returns the rumor of it.
+// write changes the owner's state on a topic, or renews its digest if there are no mutations, and returns the update.
 func (o *owner) write(topic string, mutations ...gossipstate.Mutation) wire.Update {
 	self, s := o.self, o.state(topic)
 	if topic == wire.Members {
@@ -94,17 +95,17 @@ func (o *owner) write(topic string, mutations ...gossipstate.Mutation) wire.Upda
 	return u
 }
 
-// all is the owner's whole state on a topic, in parts of one frame each.
+// all returns the owner's whole state on a topic, split into updates that each fit in a frame.
 func (o *owner) all(topic string) []wire.Update {
 	return o.states[topic].Updates(wire.Want{Owner: o.id}, wire.MaxFrame-1024)
 }
 
-// set is a mutation.
+// set returns a mutation that sets key to value.
 func set(key string, value []byte) gossipstate.Mutation {
 	return gossipstate.Mutation{Key: key, Value: value}
 }
 
-// description is what a node says about itself; nobody is at its addresses.
+// description returns the keys with which a node describes itself. Nothing listens on its addresses.
 func (o *owner) description() []gossipstate.Mutation {
 	return []gossipstate.Mutation{
 		set("node.name", []byte(o.id.String())), set("node.agent", []byte("p2pnode/hostile")), set("node.tags", []byte(`{"work":"true"}`)),

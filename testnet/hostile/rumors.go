@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// joins subscribes to the state topics, and passes each message that the node sends to heard.
+// joins subscribes to the state topics and grafts the enemy into their meshes.
 func (e *enemy) joins(ctx context.Context) error {
 	rpc := &pubsubpb.RPC{Control: &pubsubpb.ControlMessage{}}
 	for _, topic := range []string{wire.Members, "main"} {
@@ -25,7 +25,7 @@ func (e *enemy) joins(ctx context.Context) error {
 	return e.rpc(ctx, rpc)
 }
 
-// deaf is in the node's meshes and reads nothing of what it is sent.
+// deaf joins the node's meshes and never reads what it is sent.
 func deaf(e *enemy) turn {
 	e.host.SetStreamHandler(pubsub.GossipSubID_v11, func(network.Stream) {})
 	return func(ctx context.Context) error {
@@ -36,7 +36,7 @@ func deaf(e *enemy) turn {
 	}
 }
 
-// replays hears what others publish, and publishes it again and again.
+// replays records the messages that other peers publish, and keeps republishing them.
 func replays(e *enemy) turn {
 	const (
 		memory = 256 // messages
@@ -78,7 +78,7 @@ func replays(e *enemy) turn {
 	}
 }
 
-// flawed are ways to spoil a message that its owner then signs.
+// flawed lists ways to corrupt a message before its owner signs it.
 var flawed = []func(m *pubsubpb.Message, other *owner){
 	func(m *pubsubpb.Message, _ *owner) { m.Seqno = m.Seqno[:3] },
 	func(m *pubsubpb.Message, _ *owner) { m.Seqno = nil },
@@ -91,7 +91,7 @@ var flawed = []func(m *pubsubpb.Message, other *owner){
 	func(m *pubsubpb.Message, _ *owner) { m.Key = make([]byte, 1000) },
 }
 
-// malformed publishes what breaks the rules of rumors.
+// malformed publishes invalid rumors.
 func malformed(e *enemy) turn {
 	return func(ctx context.Context) error {
 		rpc := &pubsubpb.RPC{}
@@ -103,7 +103,7 @@ func malformed(e *enemy) turn {
 			if len(m.Data) <= wire.MaxRumor {
 				continue
 			}
-			// Beside the others it would make the RPC larger than any may be.
+			// Send this message separately, because with the others it would exceed the RPC size limit.
 			if err := e.rpc(ctx, &pubsubpb.RPC{Publish: rpc.Publish[len(rpc.Publish)-1:]}); err != nil {
 				return err
 			}
@@ -114,7 +114,7 @@ func malformed(e *enemy) turn {
 	}
 }
 
-// control floods the node with what gossipsub says beside messages: endless ids, and peers to go to.
+// control floods the node with gossipsub control messages: message IDs and peer exchange entries.
 func control(e *enemy) turn {
 	const ids, px = 500, 16
 	return func(ctx context.Context) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// aged offers owners that nobody has heard of, with proofs of life of any age.
+// aged offers unknown owners with proofs of life of various ages.
 func aged(e *enemy) turn {
 	const batch = 16
 	ages := []time.Duration{time.Minute, 12 * time.Hour, 24*time.Hour - time.Second, 25 * time.Hour, 365 * 24 * time.Hour}
@@ -32,7 +32,7 @@ func aged(e *enemy) turn {
 	}
 }
 
-// endless begins updates of many parts, of owners that are members, and ends none.
+// endless starts multi-part updates for owners that are members, and never completes them.
 func endless(e *enemy) turn {
 	const batch = 4
 	return func(ctx context.Context) error {
@@ -48,7 +48,7 @@ func endless(e *enemy) turn {
 	}
 }
 
-// begun are the first parts of an update that is as large as it may be.
+// begun returns the first parts of an update of the maximum size.
 func (o *owner) begun() []wire.SyncUpdate {
 	d := gossipstate.Digest{
 		Owner: o.id, Generation: o.self.Generation, Version: 1 << 40, Root: gossipstate.Root{1}, Entries: wire.MaxEntries, Bytes: wire.MaxBytes,
@@ -65,8 +65,8 @@ func (o *owner) begun() []wire.SyncUpdate {
 	return parts
 }
 
-// sketches claims to hold other owners than the node, and answers with cells and hashes of which nothing can be made. It lists owners
-// that are not there, and sends none.
+// sketches claims to hold different owners than the node, and responds with sketch cells and hashes that cannot be
+// decoded. It lists fake owners and never sends them.
 func sketches(e *enemy) turn {
 	e.host.SetStreamHandler(e.protocol("sync"), func(s network.Stream) {
 		defer s.Reset()
@@ -86,12 +86,12 @@ func sketches(e *enemy) turn {
 				return err
 			}
 		}
-		_, err = t.hear() // the node wants all of them
+		_, err = t.hear() // the node requests all of them
 		return err
 	}
 }
 
-// inventedItems are n items of owners that are not there, sorted.
+// inventedItems returns n sorted items for fake owners.
 func inventedItems(n int) []wire.Item {
 	items := make([]wire.Item, n)
 	for i := range items {
@@ -102,7 +102,7 @@ func inventedItems(n int) []wire.Item {
 	return items
 }
 
-// confuse answers a sync that the node has opened.
+// confuse sends undecodable responses in a sync that the node has opened.
 func (e *enemy) confuse(t *talk) error {
 	hello := &wire.SyncHello{}
 	for _, topic := range []string{wire.Members, "main"} {
@@ -134,7 +134,7 @@ func (e *enemy) confuse(t *talk) error {
 	}
 }
 
-// inventedHashes are as many as there may be, rising.
+// inventedHashes returns the maximum number of random hashes, in ascending order.
 func inventedHashes() []byte {
 	hashes := make([]uint64, wire.MaxOwners)
 	for i := range hashes {

@@ -12,32 +12,33 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// assault is one way to do harm.
+// assault is one kind of attack.
 type assault struct {
 	name string
 	does string
-	// prepare readies an identity that is not connected yet, and returns what it does in each turn.
+	// prepare sets up an identity before it connects, and returns the function to run in each turn.
 	prepare func(*enemy) turn
-	// kept is how many identities of one worker stay connected when their part is done; then the first of them goes.
+	// kept is how many finished identities of one worker stay connected. Beyond that, the oldest is closed.
 	kept int
-	// lasting identities go on until the node ends it; others for lifetime at most.
+	// lasting identities continue until the node stops them. Others run for at most lifetime turns.
 	lasting bool
 }
 
-// lifetime is of an identity, in turns: what a node remembers of each that was there must not add up.
+// lifetime is the number of turns per identity. Replacing identities checks that a node's state about past peers does
+// not accumulate.
 const lifetime = 50
 
-// turn does a little harm. An error ends the part of the identity, and the next one takes its place.
+// turn performs one step of an assault. After an error, a new identity replaces the current one.
 type turn func(context.Context) error
 
-// errDone ends the part of an identity that nobody has refused anything.
+// errDone ends an identity's turns although the node has refused nothing.
 var errDone = errors.New("its part is done")
 
 // siege is a set of assaults on a set of nodes.
 type siege struct {
 	network string
 	nodes   []peer.AddrInfo
-	rate    float64 // turns a second of one assault
+	rate    float64 // turns per second of each assault
 
 	liars sync.Map // the short IDs of the enemies that invent round trips, as keys
 
@@ -45,11 +46,11 @@ type siege struct {
 	tallies map[string]*tally
 }
 
-// tally is what became of one assault.
+// tally holds the results of one assault.
 type tally struct {
-	Sent       int            `json:"sent"`       // of what the assault is about: names, owners, streams ..
+	Sent       int            `json:"sent"`       // items sent: names, owners or streams, depending on the assault
 	Identities int            `json:"identities"` // peers that connected
-	Refused    map[string]int `json:"refused"`    // turns and connections that a node ended, by how
+	Refused    map[string]int `json:"refused"`    // turns and connections that a node ended, by kind of error
 }
 
 // report is what the program prints.
@@ -63,7 +64,7 @@ func newSiege(network string, nodes []peer.AddrInfo, rate float64) *siege {
 	return &siege{network: network, nodes: nodes, rate: rate, tallies: map[string]*tally{}}
 }
 
-// run wages all assaults side by side until ctx ends, and returns when nothing is left of them.
+// run runs all assaults concurrently until ctx is done, and waits for them to stop.
 func (s *siege) run(ctx context.Context, chosen []assault) report {
 	began := time.Now()
 	var workers sync.WaitGroup
@@ -81,7 +82,7 @@ func (s *siege) run(ctx context.Context, chosen []assault) report {
 	return r
 }
 
-// wage is one assault on one node, by one identity after the other.
+// wage runs one assault on one node, with one identity after another.
 func (s *siege) wage(ctx context.Context, a assault, node peer.AddrInfo) {
 	pace := time.NewTicker(time.Duration(float64(len(s.nodes)) / s.rate * float64(time.Second)))
 	defer pace.Stop()
@@ -105,9 +106,9 @@ func (s *siege) wage(ctx context.Context, a assault, node peer.AddrInfo) {
 	}
 }
 
-// live has the enemy do its part, turn by turn, and says what ended it.
+// live connects the enemy and runs its turns. It returns the error that ended them.
 func (e *enemy) live(ctx context.Context, a assault, pace <-chan time.Time) error {
-	defer context.AfterFunc(ctx, func() { _ = e.host.Close() })() // which ends all that it waits for
+	defer context.AfterFunc(ctx, func() { _ = e.host.Close() })() // unblocks all its pending operations
 	turn := a.prepare(e)
 	if err := e.connect(ctx); err != nil {
 		return err
@@ -131,7 +132,7 @@ func (s *siege) count(name string, f func(*tally)) {
 	f(s.tallies[name])
 }
 
-// refused counts an error by what the node did.
+// refused counts an error by its kind.
 func (s *siege) refused(name string, err error) {
 	s.count(name, func(t *tally) { t.Refused[how(err)]++ })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// greet opens a sync stream and says hello.
+// greet opens a sync stream and sends the hello frame.
 func (e *enemy) greet(ctx context.Context) (*talk, error) {
 	t, err := e.open(ctx, e.protocol("sync"))
 	if err != nil {
@@ -23,7 +23,7 @@ func (e *enemy) greet(ctx context.Context) (*talk, error) {
 	return t, err
 }
 
-// teach gives the node updates, those of members first, as if it lacked them all, and waits until it has them.
+// teach sends updates to the node in a sync, those for members first, and waits until the node has accepted them.
 func (e *enemy) teach(ctx context.Context, members, main []wire.SyncUpdate) error {
 	t, err := e.greet(ctx)
 	if err != nil {
@@ -39,12 +39,12 @@ func (e *enemy) teach(ctx context.Context, members, main []wire.SyncUpdate) erro
 	return t.over()
 }
 
-// teach is one exchange of a sync in which the enemy alone gives updates: those that the node asks for.
+// teach runs a one-way sync of a topic: it lists the updates, and sends those that the node requests.
 func (t *talk) teach(topic string, updates []wire.SyncUpdate) error {
 	if len(updates) == 0 {
 		return nil
 	}
-	// A partial list: else the node would send all that it holds.
+	// Mark the list as partial, or the node would send everything that it holds.
 	if err := t.say(&wire.SyncFrame{Items: &wire.SyncItems{Topic: topic, Partial: true, Items: items(updates)}}); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (t *talk) teach(topic string, updates []wire.SyncUpdate) error {
 	return t.say(&wire.SyncFrame{Done: true})
 }
 
-// items are what updates are of, each owner once.
+// items returns the sync items for updates, one per owner.
 func items(updates []wire.SyncUpdate) []wire.Item {
 	var all []wire.Item
 	for _, u := range updates {
@@ -83,7 +83,7 @@ func items(updates []wire.SyncUpdate) []wire.Item {
 	return slices.Compact(all)
 }
 
-// offered is an owner's whole state on a topic.
+// offered returns an owner's whole state on a topic as sync updates.
 func (o *owner) offered(topic string) []wire.SyncUpdate {
 	var all []wire.SyncUpdate
 	for _, u := range o.all(topic) {
@@ -92,7 +92,7 @@ func (o *owner) offered(topic string) []wire.SyncUpdate {
 	return all
 }
 
-// synced teaches the node endless owners with values of so many bytes in all.
+// synced sends the node batch new owners per turn over sync. Each has the given number of values, of size bytes each.
 func synced(batch, values, size int) func(*enemy) turn {
 	return func(e *enemy) turn {
 		return func(ctx context.Context) error {

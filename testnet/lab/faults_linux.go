@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// lossScale is that of the random number that decides about a packet.
+// lossScale is the range of the random number that decides whether a packet is dropped.
 const lossScale = 10_000
 
-// faults are what is wrong between a host, or NAT, and its switch.
+// faults are the faults on the link between a host or NAT and its switch.
 type faults struct {
 	silent bool
-	loss   float64 // of the packets to it
+	loss   float64 // fraction of the packets to the host that are dropped
 	rate   int     // bits per second in each direction; 0: unlimited
-	side   int     // of a partition, from 1; 0: it hears all
-	line   *line   // that delays; nil: there never was a delay
+	side   int     // side of a partition, from 1; 0 reaches all sides
+	line   *line   // adds the delay; nil if none was ever set
 }
 
 // Silence drops every IP packet from and to host i, like a distant link failure. ARP still works, so no kernel reports the host as

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPartitionPartsSides(t *testing.T) {
+func TestPartitionBlocksTrafficBetweenSides(t *testing.T) {
 	l := public(t, 4)
 	left, err := l.AddNAT(Cone, 2)
 	require.NoError(t, err)
@@ -30,7 +30,7 @@ func TestPartitionPartsSides(t *testing.T) {
 	}
 }
 
-func TestDelayTakesItsTimeEachWay(t *testing.T) {
+func TestDelayAppliesInBothDirections(t *testing.T) {
 	l := behind(t, Cone)
 	echo(t, l, 0)
 	near, far := socket(t, l, 1, "0.0.0.0:0"), socket(t, l, 2, "0.0.0.0:0")
@@ -43,7 +43,7 @@ func TestDelayTakesItsTimeEachWay(t *testing.T) {
 	began = time.Now()
 	require.Equal(t, 20, answers(t, far, l.Addr(0), 20, surely))
 	require.GreaterOrEqual(t, time.Since(began), 4*delay)
-	// Other faults hold on a long way too.
+	// Other faults still apply to a link with a delay.
 	require.NoError(t, l.Partition([]int{0}, []int{1}))
 	require.Zero(t, answers(t, near, l.Addr(0), 1, patience))
 	require.Equal(t, 1, answers(t, far, l.Addr(0), 1, surely))

@@ -15,7 +15,8 @@ const (
 	hostsPerByte = 250
 )
 
-// prefix is the network of public hosts and NATs. It is no private range, so libp2p takes its addresses for public ones.
+// prefix is the network of public hosts and NATs. It is outside the private ranges, so libp2p treats its addresses as
+// public.
 var prefix = netip.MustParsePrefix("11.0.0.0/16")
 
 // ErrClosed means that the lab has been closed.
@@ -23,10 +24,10 @@ var ErrClosed = errors.New("the network lab is closed")
 
 // Lab is a set of hosts, numbered from 0, that can reach each other as far as their NATs allow. Its methods are safe for concurrent use.
 type Lab struct {
-	mu     sync.Mutex // held while anything but the hosts' own processes is changed
+	mu     sync.Mutex // held during any change other than to the hosts' processes
 	closed bool
-	public segment // of public hosts and NATs
-	hosts  []*host // in the order of their numbers
+	public segment // holds the public hosts and NATs
+	hosts  []*host // indexed by host number
 }
 
 // New creates a lab with n public hosts, 1 to MaxHosts. AddHost and AddNAT add more. The caller must close the lab. The error wraps
@@ -71,7 +72,7 @@ func (l *Lab) AddHost() (i int, err error) {
 	return i, err
 }
 
-// addPublic plugs one more machine into the public switch.
+// addPublic connects a new host to the public switch.
 func (l *Lab) addPublic() (*host, error) {
 	if len(l.public.hosts) == MaxHosts {
 		return nil, fmt.Errorf("a lab has at most %d public hosts and NATs", MaxHosts)
@@ -83,7 +84,7 @@ func (l *Lab) addPublic() (*host, error) {
 	return added[0], nil
 }
 
-// publicAddr is the address of the i-th public host or NAT, from 0.
+// publicAddr returns the address of public host or NAT number i, counted from 0.
 func publicAddr(i int) netip.Prefix {
 	first := prefix.Addr().As4()
 	addr := netip.AddrFrom4([4]byte{first[0], first[1], byte(i / hostsPerByte), byte(i%hostsPerByte + 1)})

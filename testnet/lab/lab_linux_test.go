@@ -25,7 +25,7 @@ func public(t *testing.T, n int) *Lab {
 	return l
 }
 
-// echo answers every datagram on host i.
+// echo runs a UDP echo server on host i.
 func echo(t *testing.T, l *Lab, i int) {
 	t.Helper()
 	conn := socket(t, l, i, "0.0.0.0:7")
@@ -50,7 +50,7 @@ func socket(t *testing.T, l *Lab, i int, addr string) (conn net.PacketConn) {
 	return conn
 }
 
-// answers sends n datagrams to addr and counts the answers until a pause of patience.
+// answers sends n datagrams to addr, and counts the replies until none arrives for the duration patience.
 func answers(t *testing.T, conn net.PacketConn, addr netip.Addr, n int, patience time.Duration) (got int) {
 	t.Helper()
 	to := net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 7))
@@ -71,7 +71,8 @@ func answers(t *testing.T, conn net.PacketConn, addr netip.Addr, n int, patience
 	}
 }
 
-// late counts the answers that are still on their way: they come before that to a last datagram, which must not be lost.
+// late counts the replies that are still in flight. It sends a final datagram, which must not be lost, and counts the
+// replies before its echo.
 func late(t *testing.T, conn net.PacketConn, addr netip.Addr) (got int) {
 	t.Helper()
 	_, err := conn.WriteTo([]byte("last"), net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr, 7)))
@@ -89,8 +90,8 @@ func late(t *testing.T, conn net.PacketConn, addr netip.Addr) (got int) {
 }
 
 const (
-	patience = 300 * time.Millisecond // a datagram that has not come by then is lost: on one machine it takes microseconds
-	surely   = 10 * time.Second       // for what does come
+	patience = 300 * time.Millisecond // a datagram that takes longer is lost: on one machine it takes microseconds
+	surely   = 10 * time.Second       // timeout for a datagram that must arrive
 )
 
 func TestPublicHostsReachEachOther(t *testing.T) {
@@ -102,7 +103,7 @@ func TestPublicHostsReachEachOther(t *testing.T) {
 	}
 }
 
-func TestSilentHostIsHeardAgainOnceRestored(t *testing.T) {
+func TestSilencedHostIsReachableAgainOnceRestored(t *testing.T) {
 	l := public(t, 3)
 	echo(t, l, 0)
 	echo(t, l, 1)
@@ -115,13 +116,13 @@ func TestSilentHostIsHeardAgainOnceRestored(t *testing.T) {
 	require.Equal(t, 3, answers(t, conn, l.Addr(0), 3, surely))
 }
 
-// Nobody is told that a silent host is gone: a dial of it ends by its own deadline.
-func TestSilenceSaysNothing(t *testing.T) {
+// A silent host causes no ICMP or ARP error, so a dial fails only by its own timeout.
+func TestDialToSilencedHostTimesOut(t *testing.T) {
 	l := public(t, 2)
 	require.NoError(t, l.Silence(0))
 	var err error
 	require.NoError(t, l.Do(1, func() {
-		d := net.Dialer{Timeout: 4 * time.Second} // the kernel gives up on an ARP without an answer after 3 s
+		d := net.Dialer{Timeout: 4 * time.Second} // longer than the kernel's ARP timeout of 3 s
 		_, err = d.Dial("tcp4", netip.AddrPortFrom(l.Addr(0), 7).String())
 	}))
 	var timeout net.Error
@@ -129,20 +130,20 @@ func TestSilenceSaysNothing(t *testing.T) {
 	require.True(t, timeout.Timeout(), err)
 }
 
-func TestLossDropsItsFraction(t *testing.T) {
+func TestLossDropsTheConfiguredFractionOfPackets(t *testing.T) {
 	l := public(t, 2)
 	echo(t, l, 0)
 	conn := socket(t, l, 1, "0.0.0.0:0")
 	require.NoError(t, l.Loss(0, 0.3))
 	got := 0
-	const rounds, burst = 20, 50 // no more at once than a socket's buffer holds
+	const rounds, burst = 20, 50 // a burst must fit in a socket's buffer
 	for range rounds {
 		got += answers(t, conn, l.Addr(0), burst, patience/10)
 	}
 	require.Error(t, l.Loss(0, 1.5))
 	require.NoError(t, l.Loss(0, 0))
 	got += late(t, conn, l.Addr(0))
-	// 700 of 1,000, with a standard deviation of 14.5.
+	// Expect 700 of 1,000, with a standard deviation of 14.5.
 	require.InDelta(t, 700, got, 6*14.5)
 	require.Equal(t, burst, answers(t, conn, l.Addr(0), burst, surely))
 }
@@ -184,11 +185,11 @@ func TestHostsSwapAddressesWhileTheyRun(t *testing.T) {
 	require.Error(t, l.SetAddr(0, netip.MustParseAddr("10.0.0.1")))
 }
 
-func TestNothingIsLeftOfAClosedLab(t *testing.T) {
+func TestCloseRemovesAllNamespacesAndProcesses(t *testing.T) {
 	l := public(t, 3)
 	_, err := l.AddNAT(Cone, 1)
 	require.NoError(t, err)
-	cmd := exec.Command("sh", "-c", "sleep 3600; sleep 3600") // a process, and another one that it starts and outlives
+	cmd := exec.Command("sh", "-c", "sleep 3600; sleep 3600") // a shell with a child process, and more to run after it
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, l.Start(1, cmd))
@@ -206,7 +207,7 @@ func TestNothingIsLeftOfAClosedLab(t *testing.T) {
 	require.ErrorIs(t, l.Do(0, func() {}), ErrClosed)
 }
 
-// namespaces are those of this process's threads and children.
+// namespaces returns the network namespaces of this process's threads and children.
 func namespaces(t *testing.T) map[string]bool {
 	t.Helper()
 	all := map[string]bool{}

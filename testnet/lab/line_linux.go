@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lineQueue is how many packets are on their way in one direction. More are lost, as at a router.
+// lineQueue is the maximum number of packets in flight in one direction. Further packets are dropped, as by a router.
 const lineQueue = 10_000
 
-// line is a long way between a host and its switch: two TAP devices, between which this process carries each packet after a
-// delay.
+// line adds latency between a host and its switch. It consists of two TAP devices, between which this process forwards
+// each packet after a delay.
 type line struct {
 	ends    [2]*os.File
 	delay   atomic.Int64 // in ns, each way
 	carried sync.WaitGroup
 }
 
-// plug is the port of the switch that h is behind: its own, or the end of its line.
+// plug returns the switch port that leads to h: its own port, or the near end of its line.
 func (h *host) plug() string {
 	if h.line != nil {
 		return "near-" + h.port
@@ -32,7 +32,7 @@ func (h *host) plug() string {
 	return h.port
 }
 
-// lengthen puts a line, without a delay yet, between h and the switch.
+// lengthen inserts a line, initially without delay, between h and the switch.
 func (s *segment) lengthen(h *host) error {
 	l := &line{}
 	var err error
@@ -43,7 +43,7 @@ func (s *segment) lengthen(h *host) error {
 			return errors.Join(err, l.close())
 		}
 	}
-	// The host's port moves to a switch of its own, with the far end.
+	// Move the host's port to a new bridge, together with the far end of the line.
 	links := strings.NewReplacer("NEAR", names[0], "FAR", names[1], "PORT", h.port).Replace(`
 link add line-PORT type bridge
 link set line-PORT up
@@ -60,7 +60,7 @@ link set PORT master line-PORT
 	return s.filter()
 }
 
-// openTAP makes a TAP device in the namespace of the calling thread. It is gone when the file is closed.
+// openTAP creates a TAP device in the calling thread's namespace. Closing the file removes the device.
 func openTAP(name string) (*os.File, error) {
 	const path = "/dev/net/tun"
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -79,7 +79,7 @@ func openTAP(name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// carry brings packets from one end to the other, in order, until the line is closed.
+// carry forwards packets from one end to the other, in order, until the line is closed.
 func (l *line) carry(from, to *os.File) {
 	type packet struct {
 		frame []byte

@@ -27,7 +27,7 @@ func Available() error {
 	}
 	n, err := newNamespace()
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err) // a container may forbid it even to root
+		return fmt.Errorf("%w: %w", ErrUnavailable, err) // a container may forbid namespaces even to root
 	}
 	defer n.close()
 	rules, _ := Cone.rules()
@@ -37,14 +37,14 @@ func Available() error {
 	return nil
 }
 
-// namespace is a network namespace, and the thread that keeps it and does all that is done in it. Its methods may be called
-// concurrently, but for close.
+// namespace is a network namespace, and the thread that keeps it alive and runs all work in it. All methods except
+// close are safe for concurrent use.
 type namespace struct {
-	path string // in /proc, by which other namespaces name it
+	path string // path in /proc, by which other namespaces refer to it
 	work chan func()
 }
 
-// newNamespace makes one with nothing but a loopback interface that is up.
+// newNamespace creates a namespace that has only a loopback interface, which is up.
 func newNamespace() (*namespace, error) {
 	n := &namespace{work: make(chan func())}
 	made := make(chan error)
@@ -59,12 +59,12 @@ func newNamespace() (*namespace, error) {
 	return n, nil
 }
 
-// live does the namespace's work on a thread that ends with it.
+// live runs the namespace's work on a dedicated thread, which exits when the namespace is closed.
 func (n *namespace) live(made chan<- error) {
-	runtime.LockOSThread() // for ever: a thread that is still locked when its goroutine ends, ends too
+	runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
 	if syscall.Gettid() == os.Getpid() {
-		// The first thread of a process outlives its goroutines, and would keep the namespace. While it is held, the
-		// work goes to another one.
+		// The main thread never exits, and would keep the namespace alive. Keep it locked here, so that a new goroutine
+		// gets another thread.
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -85,7 +85,7 @@ func (n *namespace) live(made chan<- error) {
 	}
 }
 
-// do returns when f has run on the namespace's thread.
+// do runs f on the namespace's thread and waits for it.
 func (n *namespace) do(f func()) {
 	done := make(chan struct{})
 	n.work <- func() {
@@ -95,7 +95,7 @@ func (n *namespace) do(f func()) {
 	<-done
 }
 
-// start starts cmd in the namespace, to be killed when the namespace's thread ends.
+// start starts cmd in the namespace. The kernel kills it when the namespace's thread exits.
 func (n *namespace) start(cmd *exec.Cmd) error {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -106,7 +106,7 @@ func (n *namespace) start(cmd *exec.Cmd) error {
 	return err
 }
 
-// run runs a program in the namespace until its end. The error holds what it said.
+// run runs a program in the namespace and waits for it. An error includes the program's output.
 func (n *namespace) run(stdin, program string, args ...string) error {
 	cmd := exec.Command(program, args...)
 	cmd.Stdin = strings.NewReader(stdin)
@@ -122,7 +122,7 @@ func (n *namespace) run(stdin, program string, args ...string) error {
 	return nil
 }
 
-// close kills every process in the namespace, and ends its thread. With the last of them the namespace goes.
+// close kills every process in the namespace and ends its thread, which removes the namespace.
 func (n *namespace) close() {
 	n.do(func() {
 		for killAll() > 0 {
@@ -132,8 +132,8 @@ func (n *namespace) close() {
 	close(n.work)
 }
 
-// killAll kills the processes that are in this thread's namespace, and returns how many it found. One that has ended is in
-// none, whether or not its parent has waited for it.
+// killAll kills the processes in this thread's namespace, and returns how many it found. A process that has exited is
+// in no namespace, even before it is reaped.
 func killAll() (found int) {
 	own, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
@@ -143,7 +143,7 @@ func killAll() (found int) {
 	for _, p := range processes {
 		if ns, _ := os.Readlink(p + "/ns/net"); ns == own {
 			pid, _ := strconv.Atoi(filepath.Base(p))
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended by itself
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may already have exited
 			found++
 		}
 	}

@@ -28,10 +28,10 @@ const (
 	UPnP NAT = "upnp"
 )
 
-// maxInside is the most hosts behind a NAT.
+// maxInside is the maximum number of hosts behind a NAT.
 const maxInside = 250
 
-// gateway is a NAT's address on its inner side. It is the same behind all of them, as at many homes.
+// gateway is a NAT's internal address. It is the same for every NAT, as in many home networks.
 var gateway = netip.MustParsePrefix("192.168.1.1/24")
 
 func insideAddr(i int) netip.Prefix {
@@ -84,7 +84,7 @@ func (h *host) route(rules string, n int) ([]*host, error) {
 		return nil, err
 	}
 	var err error
-	h.do(func() { err = os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0) }) // of the thread's namespace
+	h.do(func() { err = os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0) }) // applies to the thread's namespace
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (h *host) route(rules string, n int) ([]*host, error) {
 	return added, makeUntidy(added...)
 }
 
-// rules are the NAT's, for nft.
+// rules returns the nft rules for this kind of NAT.
 func (kind NAT) rules() (string, error) {
 	masquerade, forward, forwarded := "masquerade", "", ""
 	switch kind {

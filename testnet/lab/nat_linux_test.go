@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// behind is a lab of two public hosts, 0 and 1, and a host behind each of the NATs: 2 and so on.
+// behind creates a lab with two public hosts, 0 and 1, and one host behind each NAT, numbered from 2.
 func behind(t *testing.T, kinds ...NAT) *Lab {
 	t.Helper()
 	l := public(t, 2)
@@ -25,7 +25,7 @@ func behind(t *testing.T, kinds ...NAT) *Lab {
 
 const port = 4747
 
-// open is a UDP socket on that port of host i.
+// open opens a UDP socket on the tests' fixed port on host i.
 func open(t *testing.T, l *Lab, i int) net.PacketConn {
 	t.Helper()
 	return socket(t, l, i, netip.AddrPortFrom(netip.IPv4Unspecified(), port).String())
@@ -37,7 +37,7 @@ func send(t *testing.T, conn net.PacketConn, to netip.AddrPort) {
 	require.NoError(t, err)
 }
 
-// receive returns who a datagram came from; ok is false when none does in that time.
+// receive waits for a datagram and returns its source. ok is false on a timeout.
 func receive(t *testing.T, conn net.PacketConn, within time.Duration) (from netip.AddrPort, ok bool) {
 	t.Helper()
 	require.NoError(t, conn.SetReadDeadline(time.Now().Add(within)))
@@ -50,7 +50,7 @@ func receive(t *testing.T, conn net.PacketConn, within time.Duration) (from neti
 	return netip.AddrPortFrom(from.Addr().Unmap(), from.Port()), true
 }
 
-// seen sends a datagram from one socket to another, at host i, and returns whom it seems to come from there.
+// seen sends a datagram to the socket to on host i, and returns the source address observed there.
 func seen(t *testing.T, l *Lab, from net.PacketConn, i int, to net.PacketConn) netip.AddrPort {
 	t.Helper()
 	send(t, from, netip.AddrPortFrom(l.Addr(i), port))
@@ -59,14 +59,14 @@ func seen(t *testing.T, l *Lab, from net.PacketConn, i int, to net.PacketConn) n
 	return who
 }
 
-func TestConeShowsOneAddressToAll(t *testing.T) {
+func TestConeNATUsesOneMappingForAllDestinations(t *testing.T) {
 	l := behind(t, Cone)
 	a, b, inner := open(t, l, 0), open(t, l, 1), open(t, l, 2)
 	require.Equal(t, netip.AddrPortFrom(l.Addr(2), port), seen(t, l, inner, 0, a))
 	require.Equal(t, netip.AddrPortFrom(l.Addr(2), port), seen(t, l, inner, 1, b))
 }
 
-func TestSymmetricShowsAnotherPortToEach(t *testing.T) {
+func TestSymmetricNATUsesADifferentPortPerDestination(t *testing.T) {
 	l := public(t, 3)
 	hidden, err := l.AddNAT(Symmetric, 1)
 	require.NoError(t, err)
@@ -82,14 +82,14 @@ func TestSymmetricShowsAnotherPortToEach(t *testing.T) {
 	require.Greater(t, len(ports), 1, "two may be the same by chance, not all three")
 }
 
-func TestNATLetsInOnlyAnswers(t *testing.T) {
+func TestNATAdmitsOnlyReplies(t *testing.T) {
 	for _, kind := range []NAT{Cone, Symmetric} {
 		t.Run(string(kind), func(t *testing.T) {
 			l := behind(t, kind)
 			a, b, inner := open(t, l, 0), open(t, l, 1), open(t, l, 2)
 			mapped := seen(t, l, inner, 0, a)
 			send(t, b, mapped)
-			send(t, socket(t, l, 0, "0.0.0.0:0"), mapped) // of the right host, but not the port that was asked
+			send(t, socket(t, l, 0, "0.0.0.0:0"), mapped) // the right host, but the wrong port
 			_, ok := receive(t, inner, patience)
 			require.False(t, ok)
 			send(t, a, mapped)
@@ -100,8 +100,8 @@ func TestNATLetsInOnlyAnswers(t *testing.T) {
 	}
 }
 
-// Packets that a router's own bridge carries are none of its NAT's business.
-func TestALongLineBehindANATChangesNoPort(t *testing.T) {
+// The NAT must not rewrite packets that only cross the gateway's own bridge.
+func TestDelayBehindANATDoesNotChangeThePortMapping(t *testing.T) {
 	l := behind(t, Cone)
 	require.NoError(t, l.Delay(2, time.Millisecond))
 	a, inner := open(t, l, 0), open(t, l, 2)
@@ -113,8 +113,9 @@ func TestALongLineBehindANATChangesNoPort(t *testing.T) {
 	require.Equal(t, netip.AddrPortFrom(l.Addr(0), port), from)
 }
 
-// Each sends to where a public host sees the other. What comes first is dropped, and opens nothing.
-func TestHolesArePunchedThroughConesOnly(t *testing.T) {
+// Each host sends to the other's address as a public host observed it. The first packet to arrive is dropped, and
+// creates no mapping.
+func TestHolePunchingWorksOnlyThroughConeNATs(t *testing.T) {
 	for _, kind := range []NAT{Cone, Symmetric} {
 		t.Run(string(kind), func(t *testing.T) {
 			l := behind(t, kind, kind)
@@ -139,7 +140,7 @@ func TestHolesArePunchedThroughConesOnly(t *testing.T) {
 	}
 }
 
-func TestBlockedPassesTCPAlone(t *testing.T) {
+func TestBlockedNATPassesOnlyTCP(t *testing.T) {
 	l := behind(t, Blocked)
 	public, inner := open(t, l, 0), open(t, l, 2)
 	send(t, inner, netip.AddrPortFrom(l.Addr(0), port))
@@ -148,7 +149,7 @@ func TestBlockedPassesTCPAlone(t *testing.T) {
 	require.NoError(t, dial(t, l, 2, 0, dialPatience))
 }
 
-func TestForwardedLetsInWhoeverComes(t *testing.T) {
+func TestForwardedNATAdmitsUnsolicitedTraffic(t *testing.T) {
 	l := behind(t, Forwarded, Cone)
 	public, inner := open(t, l, 0), open(t, l, 2)
 	from := seen(t, l, public, 2, inner)
@@ -161,7 +162,8 @@ func TestForwardedLetsInWhoeverComes(t *testing.T) {
 	require.True(t, timeout.Timeout(), "what is not forwarded is not refused either")
 }
 
-// dialPatience is for a connection that must come about: a lost packet is sent again after a second, and then after two more.
+// dialPatience is the timeout for a dial that must succeed. A lost packet is retransmitted after one second, and again
+// after two more.
 const dialPatience = 20 * time.Second
 
 // dial connects from host i to a TCP listener on host j.
@@ -210,7 +212,7 @@ func TestHostsBehindANATReachEachOther(t *testing.T) {
 	require.Zero(t, answers(t, conn, l.OwnAddr(first), 1, patience))
 }
 
-func TestNATsThatThereAreNot(t *testing.T) {
+func TestAddNATRejectsUnknownKindAndInvalidHostCount(t *testing.T) {
 	l := public(t, 1)
 	_, err := l.AddNAT("conical", 1)
 	require.ErrorContains(t, err, "cone, symmetric, blocked, forwarded")

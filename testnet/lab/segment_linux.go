@@ -10,26 +10,26 @@ import (
 	"strings"
 )
 
-// segment is hosts on one switch: the public ones, or those behind a NAT.
+// segment is a set of hosts on one switch: the public hosts, or those behind one NAT.
 type segment struct {
-	*namespace // of the switch
+	*namespace // namespace of the switch
 	hosts      []*host
 	multicast  bool // the switch forwards multicast
 }
 
-// host is a host or a NAT as it is now.
+// host is the current state of a host or a NAT.
 type host struct {
 	*namespace
-	segment *segment // that it is on
-	port    string   // its end at the switch
+	segment *segment // the segment that it is connected to
+	port    string   // name of its port on the switch
 	addr    netip.Prefix
 	behind  *host    // the NAT in front of it; nil if it is public
-	inside  *segment // what is behind it, when it is a NAT
+	inside  *segment // for a NAT, the segment behind it
 
 	faults
 }
 
-// outer is what of h others see: the NAT that it is behind, or itself.
+// outer returns the host that others see in place of h: its NAT, or h itself if it is public.
 func (h *host) outer() *host {
 	if h.behind != nil {
 		return h.behind
@@ -37,12 +37,12 @@ func (h *host) outer() *host {
 	return h
 }
 
-// makeSwitch makes the switch, an interface called switch.
+// makeSwitch creates the segment's bridge, an interface named "switch".
 func (s *segment) makeSwitch() error {
 	// If the kernel module br_netfilter is loaded, as it is by Docker, a gateway's NAT would process each bridged packet again and give
 	// it another port.
 	var err error
-	s.do(func() { err = os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0) }) // of the thread's namespace
+	s.do(func() { err = os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0) }) // applies to the thread's namespace
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *segment) makeSwitch() error {
 	return s.filter()
 }
 
-// addHosts plugs n new hosts into the switch, each with the address that addrOf gives for its place in the segment, from 0.
+// addHosts connects n new hosts to the switch. addrOf returns the address for a host's index in the segment.
 func (s *segment) addHosts(n int, addrOf func(int) netip.Prefix) ([]*host, error) {
 	first := len(s.hosts)
 	var links strings.Builder
@@ -68,9 +68,9 @@ func (s *segment) addHosts(n int, addrOf func(int) netip.Prefix) ([]*host, error
 	if err := s.run(links.String(), "ip", "-batch", "-"); err != nil {
 		return nil, err
 	}
-	added := slices.Clip(s.hosts[first:]) // who appends to it must not write over the segment's next host
+	added := slices.Clip(s.hosts[first:]) // so that the caller's append cannot overwrite the segment's next host
 	for _, h := range added {
-		// One packet at a time: else whole bursts of them would be lost, or none.
+		// Disable segmentation offload, or loss would drop whole bursts instead of single packets.
 		err := h.run(fmt.Sprintf("link set eth0 gso_max_segs 1 up\naddr add %s dev eth0\n", h.addr), "ip", "-batch", "-")
 		if err != nil {
 			return nil, err
@@ -79,7 +79,7 @@ func (s *segment) addHosts(n int, addrOf func(int) netip.Prefix) ([]*host, error
 	return added, nil
 }
 
-// move gives h another address, and has the others forget who had which.
+// move changes the address of h, and flushes the neighbour caches of the other hosts.
 func (s *segment) move(h *host, addr netip.Prefix) error {
 	h.addr = addr
 	script := fmt.Sprintf("addr flush dev eth0 scope global\naddr add %s dev eth0\n", addr)
@@ -97,7 +97,7 @@ func (s *segment) move(h *host, addr netip.Prefix) error {
 	return nil
 }
 
-// close ends everything in the segment.
+// close shuts down all hosts in the segment.
 func (s *segment) close() error {
 	var errs []error
 	for _, h := range s.hosts {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryHostIsUntidy(t *testing.T) {
+func TestEveryHostHasExtraInterfacesAndAddresses(t *testing.T) {
 	l := public(t, 1)
 	_, err := l.AddHost()
 	require.NoError(t, err)

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// upnpRules are the chains in which miniupnpd writes what it forwards, and what leads there.
+// upnpRules defines the chains to which miniupnpd adds its port mappings, and the rules that jump to them.
 const upnpRules = `
 table inet filter {
 	chain miniupnpd {}
@@ -45,7 +45,7 @@ func (h *host) forwardToWhoAsks() error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) // once it listens it needs no file
+	defer os.RemoveAll(dir) // miniupnpd needs no files once it is listening
 	conf := filepath.Join(dir, "conf")
 	settings := "ext_ifname=eth0\nlistening_ip=switch\nenable_upnp=yes\nenable_natpmp=yes\nsecure_mode=yes\n"
 	if err := os.WriteFile(conf, []byte(settings), 0o600); err != nil {
@@ -62,10 +62,10 @@ func (h *host) forwardToWhoAsks() error {
 	var lines []string
 	for s := bufio.NewScanner(said); s.Scan(); {
 		lines = append(lines, s.Text())
-		if strings.Contains(s.Text(), "Listening for NAT-PMP") { // it says so last
+		if strings.Contains(s.Text(), "Listening for NAT-PMP") { // its last startup message
 			go func() {
 				_, _ = io.Copy(io.Discard, said)
-				_ = cmd.Wait() // it is killed in the end
+				_ = cmd.Wait() // it is killed when the lab closes
 			}()
 			return nil
 		}

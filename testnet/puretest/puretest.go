@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// forbidden imports and why. A trailing slash forbids the whole tree.
+// forbidden maps each forbidden import to the reason. A trailing slash forbids the whole tree.
 var forbidden = map[string]string{
 	"context":                  "pure code does not block",
 	"log":                      "events are returned, not logged",
@@ -37,7 +37,7 @@ var forbidden = map[string]string{
 var clock = map[string]bool{"Now": true, "Since": true, "Until": true, "Sleep": true, "After": true, "AfterFunc": true,
 	"Tick": true, "NewTimer": true, "NewTicker": true}
 
-// globalRand lists what of math/rand/v2 makes a generator; everything else there is the shared one or a type.
+// globalRand lists the functions of math/rand/v2 that use the global generator.
 var globalRand = map[string]bool{"Int": true, "IntN": true, "Int32": true, "Int32N": true, "Int64": true, "Int64N": true,
 	"Uint32": true, "Uint32N": true, "Uint64": true, "Uint64N": true, "UintN": true, "Float32": true, "Float64": true,
 	"ExpFloat64": true, "NormFloat64": true, "Perm": true, "Shuffle": true, "N": true}

@@ -1,18 +1,18 @@
-// This file becomes part of package time in the p2pnode whose clock is wrong: see clocks_test.go.
+// This file is added to package time to build a p2pnode with an adjustable wall clock. See clocks_test.go.
 
 package time
 
 import "sync/atomic"
 
-// wallLook is how often the file is read again.
+// wallLook is how often the file "clock" is reread.
 const wallLook = 10 * Millisecond
 
-// wallAhead is by how many seconds the wall clock is ahead: what the file "clock" in the working directory says.
+// wallAhead is the offset of the wall clock in seconds, read from the file "clock" in the working directory.
 var wallAhead atomic.Int64
 
 func init() {
 	lookAtClock()
-	go func() { // Now itself must not: it is also called where nothing may block
+	go func() { // Now cannot read the file itself, because some callers must not block
 		for {
 			Sleep(wallLook)
 			lookAtClock()

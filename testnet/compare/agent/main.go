@@ -16,18 +16,18 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// options are what every contender is told.
+// options are the settings common to all contenders.
 type options struct {
 	name string
 	bind netip.AddrPort // UDP and TCP
-	join string         // ADDR:PORT of a node of the cluster; "": the first one
+	join string         // ADDR:PORT of a node to join through; empty for the first node
 	tell *event.Writer
 	log  io.Writer
 	// commands carries the lines of standard input. Only contenders with user events are sent any.
 	commands chan string
 }
 
-// contenders start a node that has joined, by name of the contender.
+// contenders maps each contender's name to the function that starts a node and joins the cluster.
 var contenders = map[string]func(options) error{
 	"memberlist":      func(o options) error { return runMemberlist(o, false) },
 	"memberlist-fast": func(o options) error { return runMemberlist(o, true) },
@@ -55,7 +55,7 @@ func run() error {
 	if err != nil {
 		return fmt.Errorf("-bind: %w", err)
 	}
-	// The libraries log each probe at level DEBUG; a production set-up filters that out too.
+	// The libraries log each probe at level DEBUG. Filter that out, as a production setup would.
 	o := options{name: *name, bind: addr, join: *join, tell: event.NewWriter(os.Stdout), log: withoutDebug{os.Stderr}}
 	o.commands = make(chan string)
 	go func() {
@@ -80,10 +80,11 @@ func (f withoutDebug) Write(line []byte) (int, error) {
 	return f.w.Write(line)
 }
 
-// joinAgain is the pause between attempts to join: on a full machine one may fail, and a service would try again too.
+// joinAgain is the delay between attempts to join. An attempt may fail on a loaded machine, and a real service would
+// retry too.
 const joinAgain = time.Second
 
-// joined returns when join has reached the cluster; the runner ends a node that it has waited for long enough.
+// joined retries join until it succeeds. The runner kills a node that takes too long.
 func (o options) joined(join func(addrs []string) error) {
 	for o.join != "" {
 		err := join([]string{o.join})
@@ -95,7 +96,7 @@ func (o options) joined(join func(addrs []string) error) {
 	}
 }
 
-// must ends the process when its runner no longer reads: nobody wants the node then.
+// must exits if an event could not be written, which means that the runner has gone.
 func must(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "agent: tell the runner:", err)

@@ -8,8 +8,8 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// memberlistConfig is DefaultLANConfig or, if fast, that with the clocks of a cluster that wants to know of a crash within
-// 1.1 to 1.6 s, the range published for such a profile.
+// memberlistConfig returns DefaultLANConfig. If fast is set, it shortens the intervals to detect a crash in 1.1 to 1.6
+// s, the range published for such a profile.
 func memberlistConfig(o options, fast bool) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = o.name
@@ -17,8 +17,8 @@ func memberlistConfig(o options, fast bool) *memberlist.Config {
 	c.AdvertiseAddr, c.AdvertisePort = c.BindAddr, c.BindPort
 	c.LogOutput = o.log
 	if fast {
-		// A probe in 200 ms reaches each member about once in an interval, whatever the size; with 32 members a suspicion
-		// then lasts 3 x log10(32) x 200 ms = 0.9 s once one other member has confirmed it.
+		// At any cluster size, each member is probed about once per 200 ms interval. With 32 members, a suspicion then
+		// lasts 3 x log10(32) x 200 ms = 0.9 s once another member has confirmed it.
 		c.ProbeInterval, c.ProbeTimeout = 200*time.Millisecond, 100*time.Millisecond
 		c.SuspicionMult = 3
 		c.GossipInterval = 100 * time.Millisecond

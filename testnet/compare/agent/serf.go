@@ -10,14 +10,14 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// runSerf runs serf as DefaultConfig has it, which is memberlist's DefaultLANConfig below serf's own gossip.
+// runSerf runs serf with DefaultConfig, which is serf's own gossip on top of memberlist's DefaultLANConfig.
 func runSerf(o options) error {
 	c := serf.DefaultConfig()
 	c.NodeName = o.name
 	c.LogOutput = o.log
 	m := memberlistConfig(o, false)
 	c.MemberlistConfig = m
-	events := make(chan serf.Event, 64) // guess: serf waits for the reader, which is quick
+	events := make(chan serf.Event, 64) // guess: serf blocks when it is full, but the reader is fast
 	c.EventCh = events
 	go tellSerf(o.tell, events)
 	s, err := serf.Create(c)
@@ -56,7 +56,7 @@ func serfCommand(s *serf.Serf, tell *event.Writer, line string) error {
 	return nil
 }
 
-// serfSees is what serf's events mean; a member that is reaped was dead or left before.
+// serfSees maps serf's events to statuses. It omits reaping, because a reaped member was already dead or had left.
 var serfSees = map[serf.EventType]event.See{
 	serf.EventMemberJoin:   event.Alive,
 	serf.EventMemberFailed: event.Dead,

@@ -24,7 +24,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
-// dialTimeout bounds one dial; on one machine a dial that is slower has failed.
+// dialTimeout bounds one dial. On a single machine, a slower dial has failed.
 const dialTimeout = 30 * time.Second
 
 func main() {
@@ -42,7 +42,7 @@ func run() error {
 		return err
 	}
 	muxer := *yamux.DefaultTransport
-	muxer.MeasureRTTInterval = 10 * time.Minute // likewise
+	muxer.MeasureRTTInterval = 10 * time.Minute // also p2pnode's default
 	h, err := libp2p.New(
 		libp2p.Muxer(yamux.ID, &muxer),
 		libp2p.ListenAddrStrings(strings.Split(*listen, ",")...),
@@ -59,7 +59,7 @@ func run() error {
 		ConnectedF:    func(_ network.Network, c network.Conn) { _ = tell.Tell(event.Alive, c.RemotePeer().String()) },
 		DisconnectedF: func(_ network.Network, c network.Conn) { _ = tell.Tell(event.Dead, c.RemotePeer().String()) },
 	})
-	// The first event is the host's own: the runner learns its id from it.
+	// The first event is about the host itself, so that the runner learns its ID.
 	if err := tell.Tell(event.Alive, h.ID().String()); err != nil {
 		return err
 	}

@@ -1,11 +1,11 @@
-// Package event only supports benchmarks. It is how an agent of the comparison tells its runner what it sees: one line
-// of JSON an event on standard output,
+// Package event only supports benchmarks. It defines how an agent of the comparison reports to its runner: one line of
+// JSON per event on standard output,
 //
 //	{"see":"alive","node":"n3"}
 //	{"see":"dead","node":"n3"}
 //
-// in the order in which its library reported them. No time is in it: the runner takes the time when it reads the line, for
-// every contender alike.
+// in the order in which its library reported them. Events have no timestamps: the runner takes the time when it reads a
+// line, in the same way for every contender.
 package event
 
 import (
@@ -16,15 +16,15 @@ import (
 	"sync"
 )
 
-// See is what a node thinks of another one.
+// See is the status that one node assigns to another.
 type See string
 
-// What a node may see. Not every contender tells of every one: those that follow SWIM do not report suspicions.
+// Member statuses. Not every contender reports all of them: those that follow SWIM do not report suspicions.
 const (
 	Alive   See = "alive"
 	Suspect See = "suspect"
-	Dead    See = "dead" // by its own verdict or another's, but not by the node's own word
-	Left    See = "left" // by the node's own word
+	Dead    See = "dead" // declared dead by the observer or another node
+	Left    See = "left" // the node announced its own departure
 )
 
 // What else an agent may report.
@@ -39,7 +39,7 @@ const (
 	QueryCommand = "query"
 )
 
-// Event says that the sender now sees Node, the name of a node, itself included, as See.
+// Event reports that the sender now sees the node named Node, which may be itself, with the status See.
 type Event struct {
 	See  See    `json:"see"`
 	Node string `json:"node"`
@@ -49,16 +49,16 @@ type Event struct {
 // OfMember reports whether e is about the status of a member.
 func (e Event) OfMember() bool { return e.See != Message && e.See != Answer }
 
-// maxLine bounds a line in bytes; names are short.
+// maxLine is the maximum length of a line in bytes. Names are short.
 const maxLine = 4096
 
-// Writer writes events. It may be used concurrently. Make it with NewWriter.
+// Writer writes events. It is safe for concurrent use. Create one with NewWriter.
 type Writer struct {
 	mu  sync.Mutex
 	enc *json.Encoder
 }
 
-// NewWriter returns a Writer to w, which sees one Write an event.
+// NewWriter returns a Writer that calls w.Write once per event.
 func NewWriter(w io.Writer) *Writer { return &Writer{enc: json.NewEncoder(w)} }
 
 // Tell writes an event about the status of a member.
@@ -71,7 +71,7 @@ func (w *Writer) Write(e Event) error {
 	return w.enc.Encode(e)
 }
 
-// Read calls each for every event of r, until r ends, which is no error.
+// Read calls each for every event in r. It returns nil at the end of r.
 func Read(r io.Reader, each func(Event)) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, maxLine), maxLine)

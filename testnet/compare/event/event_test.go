@@ -22,7 +22,7 @@ func TestEventsAreReadAsWritten(t *testing.T) {
 	require.Equal(t, []event.Event{{See: event.Alive, Node: "n1"}, {See: event.Dead, Node: "n2"}}, got)
 }
 
-func TestWhatIsNoEventIsAnError(t *testing.T) {
+func TestInvalidEventLineIsAnError(t *testing.T) {
 	for _, line := range []string{"panic: at the disco", `{"see":"maybe","node":"n1"}`, strings.Repeat("x", 5000)} {
 		got := 0
 		require.Error(t, event.Read(strings.NewReader(`{"see":"alive","node":"n1"}`+"\n"+line+"\n"), func(event.Event) { got++ }))

@@ -29,19 +29,19 @@ hosts                     list the hosts
 down                      stop everything`
 
 var (
-	errDown      = errors.New("down") // ends the lab
+	errDown      = errors.New("down") // returned by the command that shuts the lab down
 	errNoCommand = errors.New("unknown command; the commands are:\n" + help)
 )
 
-// shell does in a lab what lines of text say.
+// shell executes command lines in a lab.
 type shell struct {
 	lab   *lab.Lab
-	names []string  // of its hosts, by their numbers
-	in    io.Reader // of the commands that it runs; nil: nothing
+	names []string  // host names, indexed by host number
+	in    io.Reader // standard input of the programs that it runs; may be nil
 	out   io.Writer
 }
 
-// newShell makes the lab. A kind is "public" or a lab.NAT, with ":N" for N hosts.
+// newShell creates the lab. A kind is "public" or a lab.NAT, optionally followed by ":N" for N hosts.
 func newShell(kinds []string, in io.Reader, out io.Writer) (s *shell, err error) {
 	s = &shell{in: in, out: out}
 	type hosts struct {
@@ -77,7 +77,7 @@ func newShell(kinds []string, in io.Reader, out io.Writer) (s *shell, err error)
 	return s, nil
 }
 
-// name gives the next n hosts names: kind1, kind2...
+// name names the next n hosts kind1, kind2 and so on.
 func (s *shell) name(kind string, n int) {
 	for i := 1; n > 0; i++ {
 		if name := kind + strconv.Itoa(i); !slices.Contains(s.names, name) {
@@ -96,7 +96,7 @@ func (s *shell) show() {
 	w.Flush()
 }
 
-// do does what a line says.
+// do executes one command line.
 func (s *shell) do(line string) error {
 	words := strings.Fields(line)
 	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
@@ -123,7 +123,7 @@ func (s *shell) do(line string) error {
 	return s.doAt(host, words[0], strings.Join(words[2:], " "))
 }
 
-// doAt does what a line says of one host.
+// doAt executes a command that applies to one host.
 func (s *shell) doAt(host int, command, how string) error {
 	switch command {
 	case "exec":
@@ -158,7 +158,7 @@ func (s *shell) doAt(host int, command, how string) error {
 	return errNoCommand
 }
 
-// host is the number of the host with that name.
+// host returns the number of the named host.
 func (s *shell) host(name string) (int, error) {
 	if i := slices.Index(s.names, name); i >= 0 {
 		return i, nil
@@ -175,7 +175,7 @@ func (s *shell) heal() error {
 	return s.lab.Partition()
 }
 
-// partition parts hosts as "A,B/C" says.
+// partition partitions the hosts as given in the form "A,B/C".
 func (s *shell) partition(text string) error {
 	var sides [][]int
 	for side := range strings.SplitSeq(text, "/") {
@@ -192,17 +192,17 @@ func (s *shell) partition(text string) error {
 	return s.lab.Partition(sides...)
 }
 
-// exec runs a command of the shell sh on a host, and waits for its end unless it ends with &.
+// exec runs a sh command on a host, and waits for it unless it ends with &.
 func (s *shell) exec(host int, command string) error {
 	command, background := strings.CutSuffix(command, "&")
 	if background {
-		command = "exec " + command // so that no shell is between it and the lab, which kills it in the end
+		command = "exec " + command // replace the shell, so that the lab can kill the program directly
 	}
 	cmd := exec.Command("sh", "-c", command)
 	cmd.Stdout, cmd.Stderr = s.out, s.out
 	if !background {
 		cmd.Stdin = s.in
-		// Ctrl-C is for the command.
+		// Let Ctrl-C stop the command, not natlab.
 		interrupts := make(chan os.Signal, 1)
 		signal.Notify(interrupts, os.Interrupt)
 		defer signal.Stop(interrupts)
@@ -211,7 +211,7 @@ func (s *shell) exec(host int, command string) error {
 		return err
 	}
 	if background {
-		go func() { _ = cmd.Wait() }() // what it has to say it says itself
+		go func() { _ = cmd.Wait() }() // the command prints its own errors
 		return nil
 	}
 	return cmd.Wait()

@@ -21,7 +21,7 @@ func testShell(t *testing.T, kinds ...string) (*shell, *strings.Builder) {
 	return s, out
 }
 
-func TestHostsHaveNames(t *testing.T) {
+func TestHostsAreNamedAfterTheirKind(t *testing.T) {
 	s, out := testShell(t, "cone:2", "public", "blocked", "cone")
 	require.NoError(t, s.do("hosts"))
 	require.Equal(t, `HOST      SEEN AT   ITS OWN ADDRESS
@@ -33,8 +33,8 @@ cone3     11.0.0.4  192.168.1.2
 `, out.String())
 }
 
-// Whether a fault does what it should is tested in package lab; here, that a line reaches it.
-func TestLinesChangeTheLab(t *testing.T) {
+// Package lab tests the faults themselves. This test checks that the commands apply them.
+func TestCommandsChangeTheLab(t *testing.T) {
 	s, out := testShell(t, "public:2", "cone")
 	for _, line := range []string{
 		"", "# a comment", "partition public1, cone1 / public2", "cut public2", "loss public1 10%", "delay public1 5ms", "heal",
@@ -47,7 +47,7 @@ func TestLinesChangeTheLab(t *testing.T) {
 	require.ErrorIs(t, s.do("down"), errDown)
 }
 
-func TestWrongLinesSayWhatIsRight(t *testing.T) {
+func TestInvalidCommandsShowTheCorrectUsage(t *testing.T) {
 	s, _ := testShell(t, "public:2")
 	for line, want := range map[string]string{
 		"explode":                     "partition A,B / C",
