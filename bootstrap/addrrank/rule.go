@@ -47,7 +47,7 @@ type Rule struct {
 	relays map[string]time.Time // when each IP address was charged to the budget
 }
 
-// path is what two addresses must differ in for both to be dialled.
+// path identifies a route to a peer. Two addresses are both dialled only if their paths differ.
 type path struct {
 	host  string
 	tcp   bool
