@@ -197,7 +197,7 @@ func nameAndID(name, id string) string {
 	return fmt.Sprintf("%s (%s)", plain(name), shortID(id))
 }
 
-// accessEffects is what to add to the report of a change: where it acted, and what became of shared keys.
+// accessEffects describes the effects of an access change: where it applied, and what happened to shared keys.
 func accessEffects(done api.AccessOutcome) (effects string) {
 	keys := func(n int) string {
 		if n == 1 {

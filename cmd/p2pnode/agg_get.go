@@ -146,7 +146,7 @@ func (a *app) showAggregate(ctx context.Context, agg api.Aggregate, by string, w
 	return nil
 }
 
-// aggregateRemarks says whom an aggregate covers and how old it can be.
+// aggregateRemarks returns notes on which members an aggregate covers and how old it can be.
 func aggregateRemarks(ctx context.Context, agg api.Aggregate, who *names) (remarks []string) {
 	if agg.Count < agg.Reporters {
 		remarks = append(remarks, fmt.Sprintf("covers %d of %s", agg.Count, count(agg.Reporters, "reporter")))

@@ -77,5 +77,5 @@ func (b *burst[T]) take() (last T, n int) {
 	return b.last, n
 }
 
-// changesVariable tells a command how many changes its run stands for.
+// changesVariable returns the environment variable that gives a command the number of changes that its run covers.
 func changesVariable(n int) string { return "P2PNODE_CHANGES=" + strconv.Itoa(n) }

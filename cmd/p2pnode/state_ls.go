@@ -129,7 +129,7 @@ func (a *app) showEntries(ctx context.Context, entries []api.Value, who *names, 
 	return t.write()
 }
 
-// remaining is the time from now until an expiry, for people; none for the zero time.
+// remaining formats the time from now until an expiry. It returns the placeholder none for the zero time.
 func remaining(expires, now time.Time) string {
 	switch {
 	case expires.IsZero():
@@ -140,7 +140,7 @@ func remaining(expires, now time.Time) string {
 	return "now"
 }
 
-// writer names who wrote v, and the keeper that holds it if it was adopted.
+// writer returns the name of v's author, and that of its keeper if it was adopted.
 func (n *names) writer(ctx context.Context, v api.Value) string {
 	if v.Author == "" {
 		return n.of(ctx, v.Owner)

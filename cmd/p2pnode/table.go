@@ -1,6 +1,6 @@
 package main
 
-// This file lays out tables for people.
+// This file lays out text tables.
 
 import (
 	"bytes"

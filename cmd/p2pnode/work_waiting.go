@@ -47,7 +47,7 @@ func firstWorkers(ctx context.Context, ids []string, who *names) string {
 	return nameList(ctx, who, ids)
 }
 
-// noteWaiting tells people why a job waits and what to do about it.
+// noteWaiting prints why a job is waiting, and what to do about it.
 func (a *app) noteWaiting(ctx context.Context, w *api.JobWaiting, who *names) {
 	if w != nil && !a.json {
 		a.warn("the job is waiting: "+waitingDetail(ctx, w, who), plain(w.Hint))
