@@ -1,6 +1,6 @@
 package api
 
-// This file finds out who sent a request, and serves it if that sender may.
+// This file authenticates requests, and serves those that the sender is authorized to make.
 
 import (
 	"context"

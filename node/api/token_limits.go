@@ -60,7 +60,7 @@ func (have rights) mayUseLock(name string) bool {
 	return !have.limited() || slices.Contains(have.limits().Locks, name)
 }
 
-// outside returns the error for a request that goes beyond the limits. asked is what it is for.
+// outside returns the error for a request that exceeds the token's limits. asked describes what was requested.
 func (have rights) outside(asked string) *Error {
 	var allowed []string
 	if have.prefix != "" {

@@ -56,7 +56,7 @@ func (l *lock) next() *claim {
 	return nil
 }
 
-// weight is what the lock counts towards MaxLocks: a bound on the holders that its claims can give it.
+// weight returns how much the lock counts towards MaxLocks: the most holders that its claims allow.
 func (l *lock) weight() (limit int) {
 	for _, c := range l.queue {
 		limit = max(limit, c.limit)

@@ -45,8 +45,9 @@ func ephemeralMembers(list *gossipstate.Access) map[peer.ID]gossipstate.Rule {
 // absences holds since when each ephemeral member has been missing.
 type absences map[peer.ID]time.Time
 
-// update records who is missing at now, and returns those that self is to retire. Of several authorities, the first that runs acts.
-// One that has lost contact with most permanent members may be cut off itself, and counts only the members that have announced their leave.
+// update records which members are missing at now, and returns those that self must retire. Of several authorities, the
+// first running one acts. An authority that has lost contact with most permanent members may be cut off itself, so it
+// counts only the members that have announced their departure.
 func (a absences) update(self peer.ID, list *gossipstate.Access, members []replica.Member, now time.Time) (due []peer.ID) {
 	ephemeral, status, permanent := ephemeralMembers(list), map[peer.ID]string{}, map[string]int{}
 	acts := true

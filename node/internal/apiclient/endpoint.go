@@ -49,7 +49,7 @@ func ParseEndpoint(addr string) (Endpoint, error) {
 	return Endpoint{Network: "tcp", Address: hostport, TLS: scheme == "https"}, nil
 }
 
-// URL is what every URL begins with.
+// URL returns the base URL for requests to e.
 func (e Endpoint) URL() string {
 	switch {
 	case e.Network == "unix":

@@ -77,7 +77,7 @@ func (c *Conn) stream(req *http.Request, lastID *string, yield func(Event, error
 	return c.unreachable(ErrStreamEnded)
 }
 
-// ReadEvents parses server-sent events as the HTML standard says, section 9.2.6, but for CR line ends.
+// ReadEvents parses server-sent events as specified in section 9.2.6 of the HTML standard, except for CR line endings.
 func ReadEvents(r io.Reader) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		lines := bufio.NewScanner(r)

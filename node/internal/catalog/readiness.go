@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-// NotSyncedHint tells a user what ends live.ErrNotSynced.
+// NotSyncedHint explains to a user how to resolve live.ErrNotSynced.
 const NotSyncedHint = "a first node on an empty disk waits 10 to 40 s for peers; any other must reach a member that admits it. " +
 	"If all are gone for good, remove the bootstrap peers and run 'p2pnode access forget' for each member"
 

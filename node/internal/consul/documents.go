@@ -13,7 +13,7 @@ import (
 // The states of a check. No check is ever in state warning.
 const anyState, passing, warning, critical = "any", "passing", "warning", "critical"
 
-// livenessID is the ID of the check that says whether a node is up.
+// livenessID is the ID of the check that reports whether a node is up.
 const livenessID = "serfHealth"
 
 // indexes are both the index of an instance's last change. They are 0 for a node.

@@ -29,7 +29,7 @@ func TestMembershipWarnsBelowThreeQuartersAndFailsBelowThreeFifths(t *testing.T)
 		want       string
 	}{
 		{Counts{Alive: 1}, 1, 1, feature.CheckOK},
-		{Counts{Alive: 1, Left: 9}, 1, 1, feature.CheckOK}, // who has left is not missed
+		{Counts{Alive: 1, Left: 9}, 1, 1, feature.CheckOK}, // members that have left do not count as missing
 		{Counts{Alive: 12, Suspect: 1}, 10, 8, feature.CheckOK},
 		{Counts{Alive: 10, Dead: 3}, 10, 8, feature.CheckOK},
 		{Counts{Alive: 9, Dead: 4}, 10, 8, feature.CheckWarn},
@@ -64,7 +64,7 @@ func TestSuspectMemberIsReportedWithItsAccusers(t *testing.T) {
 	m.Name, m.Accusers = "n4", ids[4:12]
 	require.Contains(t, suspectProblem(*m, members, now).Detail, "member n4 suspected for 6 s (phi 9.1) by at least 8 of 11")
 
-	members[0].Name = end // somebody is called as the id ends
+	members[0].Name = end // another member's name equals the ID's suffix
 	require.Equal(t, "p2pnode members "+m.ID.String()[len(m.ID.String())-5:], suspectProblem(*m, members, now).Hint)
 }
 

@@ -67,7 +67,7 @@ func (v *voter) unelectable(m *raftpb.Message) bool {
 	return (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) && (m.GetIndex() < committed.Index || m.GetLogTerm() < committed.Term)
 }
 
-// progress is how far a voter has come, as it tells others.
+// progress is a voter's position in the log, which it publishes to other nodes.
 type progress struct {
 	commit   position  // for its record
 	since    time.Time // when commit last changed
