@@ -23,7 +23,7 @@ type outcomeHead struct {
 	round   uint64
 	partial bool    // the job goes on
 	pages   int     // besides this one
-	sum     pageSum // of those pages, which tells them from the pages of the record that this one replaces
+	sum     pageSum // checksum of those pages, to distinguish them from those of the record that this one replaces
 
 	// These are set if the record replaces the definition of a submitter that has gone.
 	submitter  ID

@@ -63,7 +63,7 @@ func (e *engine) load(k *Kernel) { e.mid, e.second = k.mid, k.second }
 func (e *engine) try(n uint32) (h nonce.Hash) {
 	binary.LittleEndian.PutUint32(e.second[headerSize-64:], n)
 	if err := e.put.UnmarshalBinary(e.mid); err != nil {
-		panic("sha256d: " + err.Error()) // it is what sha256 wrote
+		panic("sha256d: " + err.Error()) // unreachable: crypto/sha256 marshalled this state itself
 	}
 	e.h.Write(e.second[:])
 	copy(e.last[:], e.read()[wordsAt:wordsEnd])

@@ -6,4 +6,4 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/puretest"
 )
 
-func TestPackageIsPure(t *testing.T) { puretest.Check(t, ".") }
+func TestPure(t *testing.T) { puretest.Check(t, ".") }

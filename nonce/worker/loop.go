@@ -31,7 +31,7 @@ type loop struct {
 	leaving bool   // Release was called
 
 	own      map[nonce.JobID]*own
-	running  map[nonce.JobID]*run // jobs seen running, to tell once that they are over, and how fast they get on
+	running  map[nonce.JobID]*run // jobs seen running, kept to report their end once and to measure their rate
 	canceled map[nonce.JobID]bool // withdrawn by this node, and not yet seen to be in the state
 	watchers map[chan struct{}]nonce.JobID
 	news     map[nonce.JobID]bool // jobs whose watchers must be notified
