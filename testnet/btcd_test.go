@@ -132,7 +132,8 @@ func (b *btcd) block(height int) (block wire.MsgBlock) {
 	return block
 }
 
-// setTarget makes the relay ask for hashes that begin with so many zeros in hex. btcd's own target is met by every second hash.
+// setTarget makes the relay require hashes with the given number of leading hex zeros. Every second hash meets btcd's
+// own target.
 func (b *btcd) setTarget(zeros int) {
 	b.override.Store(&map[string]any{"target": strings.Repeat("0", zeros) + strings.Repeat("f", 64-zeros)})
 }

@@ -45,7 +45,7 @@ type Options struct {
 	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means DefaultDeadline
 
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
-	Voters      int  // Up makes the first so many nodes the voters of a consensus group, and waits for its leader; 0 means no group
+	Voters      int  // Up makes this many of the first nodes the voters of a consensus group, and waits for its leader; 0 means no group
 	Browsers    bool // Up makes all nodes listen on WebSocket, WebTransport and WebRTC too; a restarted node keeps it
 
 	Config string // TOML text that Up writes to the config.toml of every node; with Voters, it must have no table [consensus]
