@@ -1,7 +1,5 @@
 package lifetime
 
-// This file runs each topic's keeper, and checks adopted copies when they arrive.
-
 import (
 	"cmp"
 	"math"
@@ -15,14 +13,23 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// firstFetch is how long a node that is new to a topic may take to fetch all owners. Guess.
+// This file runs each topic's keeper, and checks adopted copies when they arrive. For example:
+//
+//  1. Node A writes key k, and B and C copy it.
+//  2. A stays dead for long, or its copy is dropped and k remains only as a pin (an orphan).
+//  3. B and C wait for different times, by their rank. B's wait ends first, so B adopts k: it signs a copy of A's
+//     write.
+//  4. C receives B's copy, and no longer needs to adopt k. In a network with authorities, C compares the copy with A's
+//     original, and records it as unverified if it cannot.
+
+// firstFetch is the time allowed for a node that is new to a topic to fetch all owners. Guess.
 const firstFetch = 10 * time.Minute
 
 // copyCheck holds the unverified copies of one topic, in a network with authorities.
 type copyCheck struct {
 	keeper.Unverified
 	resumed      bool      // the store had state of other owners on the topic
-	firstArrival time.Time // of another owner's state in this process
+	firstArrival time.Time // when another owner's state first arrived in this process
 }
 
 // noteCopies examines the adopted copies in a change of owner's state.
@@ -48,8 +55,8 @@ func (t *topic) noteCopies(owner wire.ID, change *gossipstate.Result, a Arrival)
 	}
 }
 
-// acceptBefore returns the time, in unix ms, up to which writes need no original. What the operator imports, and what
-// predates this node on the topic, is taken as it is.
+// acceptBefore returns the time, in unix ms, up to which adopted writes are accepted without an original. That applies
+// to the operator's imports, and to writes from before this node joined the topic.
 func (c *copyCheck) acceptBefore(change *gossipstate.Result, a Arrival, now time.Time) uint64 {
 	c.firstArrival = cmp.Or(c.firstArrival, now)
 	switch {
@@ -61,7 +68,7 @@ func (c *copyCheck) acceptBefore(change *gossipstate.Result, a Arrival, now time
 	return uint64(c.firstArrival.UnixMilli())
 }
 
-// Keeper returns the keeper of a topic, and what it is to decide from.
+// Keeper returns the keeper of a topic, and the view on which it bases its decisions.
 func (e *Engine) Keeper(name string, now time.Time) (*keeper.Keeper, *keeper.View) {
 	e.now = now
 	return e.topics[name].keeper, e.topics[name].keeperView()
@@ -134,8 +141,8 @@ func (t *topic) orphans() []pin {
 	return t.pins.active.where(func(p pin) bool { return p.kind != replaced })
 }
 
-// adoptOrphans returns copies of the pins for which it is this node's turn. The waits only save work: peers refuse an
-// obsolete copy, and several copies do no harm.
+// adoptOrphans returns adopted copies of the orphans for which this node's delay has passed. The delays only save work:
+// peers refuse an obsolete copy, and duplicate copies are harmless.
 func (t *topic) adoptOrphans() []gossipstate.Mutation {
 	type group struct {
 		owner wire.ID
@@ -168,12 +175,12 @@ func (t *topic) adoptOrphans() []gossipstate.Mutation {
 }
 
 // Inherits reports whether this node keeps values on a topic that releases before 0.3 would withdraw. known is false
-// until the keeper has found out.
+// until the keeper has determined that.
 func (e *Engine) Inherits(name string) (inherits, known bool) {
 	return e.topics[name].keeper.Inherits()
 }
 
-// Unadopted counts, by their holder, the values on a topic that no running node has adopted although all had their turn.
+// Unadopted counts, by owner, the values on a topic that no running node has adopted although all have had time to.
 func (e *Engine) Unadopted(name string) map[wire.ID]int {
 	t, counts := e.topics[name], map[wire.ID]int{}
 	for _, item := range t.state.Items() {
@@ -206,13 +213,13 @@ func (e *Engine) LacksRoom() bool {
 	return slices.ContainsFunc(e.sorted, func(t *topic) bool { return t.pins.noRoom && len(t.orphans()) > 0 })
 }
 
-// matters reports whether p is a value, or hides one now or under other write rules.
+// matters reports whether p is a value, or is a tombstone that hides a value now or would under other write rules.
 func (t *topic) matters(p pin) bool {
 	key := p.Entry.Key
 	return p.Live() || t.state.Latest(key).Live() || slices.ContainsFunc(t.state.Hidden(key), gossipstate.Record.Live)
 }
 
-// overdueOrphans returns the pins that have long waited for their adoption, or for that of a successor.
+// overdueOrphans returns the pins whose adoption, or whose successor's adoption, is overdue.
 func (t *topic) overdueOrphans() []pin {
 	return t.pins.active.where(func(p pin) bool {
 		awaitsAdoption := p.kind != replaced || t.ruleHidesSuccessor(p)

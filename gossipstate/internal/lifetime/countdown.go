@@ -1,14 +1,5 @@
 package lifetime
 
-// This file measures the time to live of this node's own writes by its uptime, which a wrong wall clock does not affect.
-//
-// A write that precedes the first comparison of clocks is provisional. For example, a board boots two hours behind and
-// writes a key that is to live for an hour. Its expiry has then already passed for everyone else, and the key would go
-// when NTP corrects the board. So the board signs the same write again with a later expiry, as soon as a comparison or a
-// step shows a later time. The entry keeps its clock and its time, and therefore beats no write that it did not beat before.
-//
-// The step may also be a suspension, and the key then expires late. After a comparison, a step is taken for a suspension.
-
 import (
 	"maps"
 	"slices"
@@ -20,7 +11,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// minExtension is the least time by which an expiry is extended. Less is taken for an error of measurement. Guess.
+// This file measures the time to live of this node's own writes by its uptime, which a wrong wall clock does not
+// affect. A write that precedes the first comparison of clocks is provisional. For example:
+//
+//  1. Node A boots with a clock that is two hours behind, and writes key k with a time to live of one hour.
+//  2. For all other nodes k has already expired, and A too would delete it when NTP corrects A's clock.
+//  3. A comparison with a peer, or a step of the clock, shows a later time. A signs k again with a later expiry.
+//  4. A deletes k one hour of uptime after step 1.
+//
+// The entry keeps its clock and its time, and therefore beats no write that it did not beat before. The step in 3 may
+// also be a suspension, and the key then expires late. After a comparison, a step is assumed to be a suspension.
+
+// minExtension is the smallest extension of an expiry. A smaller difference counts as a measurement error. Guess.
 const minExtension = time.Second
 
 type countdown struct {
@@ -35,7 +37,8 @@ func (c countdown) left(clock wallclock.Verdict) time.Duration {
 	return c.ttl - (clock.Uptime - c.began)
 }
 
-// CountDown reports a mutation with an expiry that this node has committed. It has added clock.Correction to that expiry.
+// CountDown starts the countdown of a mutation with an expiry that this node has committed. The expiry already includes
+// clock.Correction.
 func (e *Engine) CountDown(name string, m gossipstate.Mutation, clock wallclock.Verdict) {
 	t := e.topics[name]
 	mine := t.state.GetOwned(e.cfg.Self, m.Key)
@@ -54,12 +57,12 @@ func (e *Engine) CountDown(name string, m gossipstate.Mutation, clock wallclock.
 	}
 }
 
-// stampedStart returns when the process has started, by the time with which this node now stamps expiries.
+// stampedStart returns the start time of the process, by the clock with which this node now stamps expiries.
 func stampedStart(clock wallclock.Verdict) time.Time {
 	return clock.Own.Add(clock.Correction - clock.Uptime)
 }
 
-// untilExpiry returns how long e has to live, by the time with which this node stamps expiries.
+// untilExpiry returns how long e has to live, by the clock with which this node stamps expiries.
 func untilExpiry(e *wire.Entry, clock wallclock.Verdict) time.Duration {
 	return time.UnixMilli(int64(e.Expires)).Sub(clock.Own.Add(clock.Correction))
 }

@@ -11,11 +11,29 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file covers the cases in which a node cannot refuse a copy with an obsolete write: the copy is its own, the evidence is
-// still on its way, or a recovery has raised the write's clock. The node takes the copy, and pins what it showed until the
-// write is withdrawn, beaten or confirmed.
+// This file covers the three cases in which a node cannot refuse a copy whose write may be obsolete. The node accepts
+// the copy and opens a dispute: it pins what it showed until the write is withdrawn, beaten or confirmed.
+//
+// The evidence may still be on its way (unchecked):
+//
+//  1. Node A writes k=old and is cut off. B deletes k, drops the tombstone, and later creates k=new with a lower clock.
+//  2. C joins and copies k=new. Then A's copy reaches C. C has never received k=old, so it has no reason to refuse it.
+//  3. C pins k=new, and asks B and its connected peers, the judges, for reports.
+//  4. B refuses A's copy and objects, A withdraws k=old, and the pin ends. If B or all judges report that they hold
+//     k=old too, or settleTime passes, C shows k=old instead.
+//
+// The copy may be the node's own (ownObsolete):
+//
+//  1. Node A recovers lost writes from a peer. One of them is a value that A knows to have been replaced.
+//  2. A pins what it showed under that key, and withdraws the recovered write.
+//
+// A recovery may have raised the write's clock (raised):
+//
+//  1. Node A writes k on a new disk, and B overwrites it.
+//  2. A recovers its earlier write of k, and raises the clock of the new one above it. That write now beats B's.
+//  3. Each node pins B's write, and B signs it again with a still higher clock.
 
-// dispute names a write to which a pin does not yield. The zero value names none.
+// dispute names a write that must not replace a pin although it beats it. The zero value names none.
 type dispute struct {
 	write  writeID
 	ground ground
@@ -28,7 +46,7 @@ type ground uint8
 const (
 	ownObsolete ground = iota + 1 // this node has recovered the write, and withdraws it
 	raised                        // the write had been overwritten before its clock was raised
-	unchecked                     // it is older than the pin, and a peer may know that it is obsolete
+	unchecked                     // the write is older than the pin, and a peer may know that it is obsolete
 )
 
 func (p pin) hasDispute() bool { return p.dispute.ground != 0 }
@@ -43,7 +61,7 @@ func (p pin) disputes(r gossipstate.Record) bool {
 	return idOf(r) == p.dispute.write
 }
 
-// Disputes reports whether a topic shows, for a dispute, another write than its copies alone would.
+// Disputes reports whether a topic has a dispute, and so shows a different write than its copies alone would.
 func (e *Engine) Disputes(name string) bool {
 	for p := range e.topics[name].pins.active.all() {
 		if p.hasDispute() {
@@ -58,7 +76,7 @@ func beatsNewer(r, shown gossipstate.Record) bool {
 	return shown.Entry != nil && isNewer(shown, r) && succeeds(r, shown)
 }
 
-// Arriving reports an admitted update, before it is applied.
+// Arriving examines an admitted update before it is applied, and opens disputes about its entries.
 func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time) {
 	e.now = now
 	t, owner := e.topics[name], u.Digest.Owner
@@ -97,12 +115,13 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 	if shown.Entry == nil || !succeeds(r, shown) || writeOf(shown).CompareOrigin(first) <= 0 {
 		return false
 	}
-	// A node whose clock is behind gives its write the time of the one that it replaces.
+	// Equal times are possible: a node whose clock is behind gives its write the time of the write that it replaces.
 	shownFirst, _ := writeOf(shown).BeforeRaise()
 	return cmp.Or(cmp.Compare(shownFirst.Time(), first.Time()), shownFirst.CompareOrigin(first)) > 0
 }
 
-// resumeDisputes follows a start. Disputes are not stored, but one about a raised write follows from the entries.
+// resumeDisputes reopens the disputes about raised writes after a start. Disputes are not stored, but these can be
+// derived from the entries.
 func (t *topic) resumeDisputes() {
 	for p := range t.pins.active.sorted() {
 		if r := t.state.Latest(p.Entry.Key); r.Entry != nil && t.isRaised(r) {
@@ -111,7 +130,7 @@ func (t *topic) resumeDisputes() {
 	}
 }
 
-// raiseOwn signs the writes of this node again that a raised value would beat.
+// raiseOwn returns mutations that sign this node's pinned writes again, above the raised writes that would beat them.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	for _, p := range t.pins.active.where(pin.hasDispute) {
 		if p.dispute.ground != raised || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
@@ -137,8 +156,8 @@ func (t *topic) isOwnObsolete(r gossipstate.Record, d *wire.Digest) bool {
 	return t.isObsolete(&w)
 }
 
-// judgesOf returns the peers to ask before r may replace a newer write, which may have created the key again after r was
-// dropped. Its owner would know, and so would any peer that has been in touch.
+// judgesOf returns the peers to ask before r may replace a newer write. The newer write may have created the key again
+// after r was deleted. Its owner would know that, and so would any peer that has stayed in contact.
 func (t *topic) judgesOf(r gossipstate.Record, sender wire.ID) []wire.ID {
 	if t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
 		return nil
@@ -179,14 +198,15 @@ func (t *topic) pinAgainst(r gossipstate.Record, against dispute) {
 	t.hurryReview()
 }
 
-// disputed returns the held entries to which p does not yield.
+// disputed returns the held entries that p disputes.
 func (t *topic) disputed(p pin) []gossipstate.Record {
 	return slices.DeleteFunc(t.state.Writers(p.Entry.Key), func(r gossipstate.Record) bool {
 		return !p.disputes(r) || writeOf(r).Ending() == origin.Freed
 	})
 }
 
-// pursueDispute has this node withdraw its own obsolete write, and gives up on other nodes that do not act.
+// pursueDispute schedules the withdrawal of this node's own obsolete write. In other disputes it stops waiting for
+// nodes that do not act in time.
 func (t *topic) pursueDispute(p pin) {
 	switch mine := t.state.GetOwned(t.cfg.Self, p.Entry.Key); {
 	case p.dispute.ground == ownObsolete && slices.Contains(t.disputed(p), mine):
@@ -210,7 +230,8 @@ func (t *topic) dismissJudges(p pin, done func(wire.ID) bool) {
 	}
 }
 
-// confirmDisputed records which unchecked writes a peer holds too. The report of the pin's owner is enough by itself.
+// confirmDisputed records which unchecked writes a peer holds too. A report from the pin's owner ends the dispute by
+// itself.
 func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 	holds := func(r gossipstate.Record) bool {
 		held, _ := t.state.Item(r.Owner)
@@ -225,8 +246,8 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 	}
 }
 
-// concedeForbidden ends the disputes about unchecked writes that new write rules are about to hide. Only a write that
-// this node shows is pinned and adopted, and peers still refuse it if it is obsolete.
+// concedeForbidden ends the disputes about unchecked writes that new write rules are about to hide, because only a
+// write that this node shows is pinned and adopted. Peers still refuse the write if it is obsolete.
 func (t *topic) concedeForbidden() {
 	forbidden := func(r gossipstate.Record) bool { return !t.permits(r.Owner, r.Entry.Key) }
 	for _, p := range t.pins.active.where(pin.hasDispute) {

@@ -1,7 +1,5 @@
 package lifetime
 
-// This file drops and refuses the copies of other owners.
-
 import (
 	"maps"
 	"slices"
@@ -11,6 +9,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file drops and refuses the copies of other owners. For example:
+//
+//  1. Node A writes key k, and B copies it.
+//  2. An authority retires A, and B receives the new access list. (B may also forget A because it is silent.)
+//  3. B drops A's copy. In a trusted network it pins k for adoption, and keeps a mark of the copy's version. The type
+//     fate lists the alternatives, such as keeping only deletions.
+//  4. C, which has yet to receive the list, offers A's copy again. B refuses it.
 
 // Obsolete is the reason to refuse a copy until its obsolete writes are withdrawn, or its other writes adopted.
 const Obsolete = "obsolete"
@@ -57,9 +63,9 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	e.access, e.accessAt, e.now = list, now, now
 	e.formerAccess, e.custody.index.current = old, false
 	for _, t := range e.sorted {
-		if !t.ruled { // what the rules hide in the store was not readable before
+		if !t.ruled { // entries in the store that the rules hide were not readable before either, so they are not pinned
 			t.unguarded(func() { t.emit(t.state.SetWriters(storedUnder.Writers()), Access) })
-			t.ruled = list.Held() || (!e.started.IsZero() && !t.copies.resumed) // readers then see this node's own writes
+			t.ruled = list.Held() || (!e.started.IsZero() && !t.copies.resumed) // true once readers can see this node's own writes
 		}
 	}
 	for _, owner := range e.excluded() {
@@ -87,9 +93,10 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	}
 }
 
-// formerAuthoritiesList returns the list under which this node has stored its state, if it has started with a new
-// authority and first is that authority's list. Otherwise it returns nil. The node was then away during the change of
-// authority, and must treat first as a change of the former list, not as the start of a private network.
+// formerAuthoritiesList handles a node that was away during a change of authority, and has started with the new
+// authority configured. first is that authority's list. It returns the list under which the node stored its state, and
+// nil in any other situation. The node must treat first as a change of the former list, not as the start of a private
+// network.
 func (e *Engine) formerAuthoritiesList(first *gossipstate.Access) *gossipstate.Access {
 	if e.access == nil || !e.access.Empty() {
 		return nil
@@ -110,7 +117,7 @@ func (e *Engine) formerAuthoritiesList(first *gossipstate.Access) *gossipstate.A
 // excluded returns, sorted, the owners of which this node holds a copy that the access list forbids.
 func (e *Engine) excluded() (owners []wire.ID) {
 	if e.access.Empty() {
-		return nil // stored state outlasts a start with an authority that is mistyped, or whose list has yet to arrive
+		return nil // keep the stored state: the authority may be mistyped, or its list may have yet to arrive
 	}
 	for name, t := range e.topics {
 		for _, item := range t.state.Items() {
@@ -128,9 +135,9 @@ type fate uint8
 
 const (
 	keepAll      fate = iota // they are adopted
-	keepVerified             // the same, except copies that this node has not verified
+	keepVerified             // like keepAll, except for adopted copies that this node has not verified
 	keepDeletions
-	keepUntilReview // another node has decided about them
+	keepUntilReview // they stay pinned until a review, because another node has decided about them
 	discardAll
 )
 
@@ -149,14 +156,14 @@ func fateUnder(list *gossipstate.Access, owner wire.ID) fate {
 	return keepVerified
 }
 
-// dropOwner drops the copies of owner, except that on members; see Gone.
+// dropOwner drops the copies of owner on all topics except members; see Gone.
 func (e *Engine) dropOwner(owner wire.ID, cause Cause, f fate) {
 	if e.cfg.Trusted && !e.cfg.Follower {
 		e.inheritReleases(owner)
 	}
 	for _, t := range e.sorted {
 		t.drop(owner, cause, f)
-		delete(t.refused, owner) // without its copy on members, overrule would take it for an older release
+		delete(t.refused, owner) // without the owner's copy on members, overrule would assume that it runs an older release
 	}
 	e.ready.Gone = append(e.ready.Gone, Gone{owner, cause})
 	e.ready.Lapsed = append(e.ready.Lapsed, e.TakeDormant(owner)...)
@@ -204,7 +211,7 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	t.noteDropped(&result.Old, entries, f == keepAll || (f == keepVerified && !t.isRevoked(owner)))
 }
 
-// unguarded runs a change that pins nothing.
+// unguarded runs change with pinning turned off.
 func (t *topic) unguarded(change func()) {
 	was := t.pins.off
 	t.pins.off = true
@@ -226,8 +233,8 @@ func noticeOf(topic string, d *wire.Digest) keeper.Notice {
 	return keeper.Notice{Topic: topic, Owner: d.Owner, Generation: d.Generation, Version: d.Version}
 }
 
-// Evict forgets an owner early, for lack of memory. Other nodes may still hold its state, so it is not told to give up
-// its shared keys if it returns within ForgetAfter.
+// Evict forgets an owner early, for lack of memory. Other nodes may still hold its state, so if it returns within
+// ForgetAfter, it is not told to give up its shared keys.
 func (e *Engine) Evict(owner wire.ID, now time.Time) {
 	e.now = now
 	e.forget(owner, e.node.Table.Heard(owner).Add(e.cfg.ForgetAfter), Evicted)
@@ -242,8 +249,8 @@ func (e *Engine) Dismiss(owner wire.ID, now time.Time) {
 	e.forget(owner, now, Dismissed)
 }
 
-// forget drops an owner and quarantines it. Until since, which may be in the future, the owner itself may return as if
-// it had not been forgotten.
+// forget drops an owner and quarantines it. If the owner returns before since, which may be in the future, it is not
+// told that it was forgotten.
 func (e *Engine) forget(owner wire.ID, since time.Time, cause Cause) {
 	if e.isAuthority(owner) { // its access list stays in force
 		return

@@ -1,9 +1,5 @@
 package lifetime
 
-// This file stores each topic's gossipstate.State.DroppedClock and DroppedOwnedClock, and takes those of peers.
-//
-// Invariant: the store has the number before it loses the tombstone that has raised it.
-
 import (
 	"encoding/binary"
 	"errors"
@@ -12,7 +8,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// TakeDroppedClocks reports the dropped clocks of a peer. They count only if the peer could raise them by a delete too.
+// This file stores each topic's gossipstate.State.DroppedClock and DroppedOwnedClock, and merges those of peers. For
+// example:
+//
+//  1. Node A deletes key k with a tombstone at clock 7.
+//  2. A drops the tombstone. It first stores 7 as the topic's dropped clock.
+//  3. B syncs with A, and raises its own dropped clock to 7.
+//  4. A or B creates k again, perhaps after a restart. The write gets clock 8, so no old write of k can beat it.
+//
+// Invariant: the store has the number before it loses the tombstone that has raised it.
+
+// TakeDroppedClocks merges the dropped clocks of a peer. They count only if the peer may write, and so could also raise
+// them by a delete.
 func (e *Engine) TakeDroppedClocks(name string, peer wire.ID, shared, owned wire.Clock) {
 	if t := e.topics[name]; t.isWriter(peer) {
 		t.state.RaiseDroppedClock(shared)
@@ -20,7 +27,7 @@ func (e *Engine) TakeDroppedClocks(name string, peer wire.ID, shared, owned wire
 	}
 }
 
-// Storing reports a change of this node, before it is stored.
+// Storing records the dropped clocks of a change by this node, before the change is stored.
 func (e *Engine) Storing(name string, p *gossipstate.Pending) {
 	t := e.topics[name]
 	t.droppedClock.raise(uint64(p.DroppedClock()))

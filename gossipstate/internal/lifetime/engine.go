@@ -1,7 +1,5 @@
 package lifetime
 
-// This file holds the Engine, its inputs and its decisions.
-
 import (
 	"maps"
 	"math/rand/v2"
@@ -17,10 +15,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// This file holds the Engine, and passes each input on to the other files. The life of an Engine on node B:
+//
+//  1. B starts. Its driver calls New, then Join and Load for each topic, and then Start.
+//  2. An update of node A arrives. The driver calls Refusal, and if the update is acceptable, Arriving.
+//  3. The driver applies the update and calls Applied. The Engine records what B has received and may have missed.
+//  4. At least once a second the driver calls Tick, and the Engine ends pins and asks for reviews.
+//  5. The driver carries out the decisions that Ready and Commits return, and stores the Engine's records with Save.
+
 // Config holds the settings of an Engine. The durations are those of replica.Config.
 type Config struct {
 	Self     wire.ID
-	Trusted  bool // shared keys are never given up by time alone
+	Trusted  bool // shared keys are never dropped just because time has passed
 	Follower bool // the node signs nothing
 
 	keeper.Retention
@@ -33,7 +39,7 @@ type Node struct {
 	Table  *liveness.Table
 	Peer   func(member wire.ID) Peer
 	Lacks  func(member wire.ID, topic string) bool // the member is known not to replicate the topic
-	Linked func() []wire.ID                        // the connected peers that take syncs
+	Linked func() []wire.ID                        // the connected peers that accept syncs
 	Space  func(topic string) Space
 	// Spare returns how much memory this node's tombstones and overwritten values may take on a topic, in bytes.
 	Spare func(topic string) int
@@ -50,9 +56,9 @@ type Node struct {
 type Peer struct {
 	ListsTopics bool // it runs release 0.3 or later
 	Settles     bool // it runs release 0.4 or later in a trusted network
-	Reviews     bool // the same for 0.5
-	Behind      bool // it reports that it cannot take or store state
-	Unstored    bool // the same, but not for lack of memory
+	Reviews     bool // it runs release 0.5 or later in a trusted network
+	Behind      bool // it reports that it cannot accept or store state
+	Unstored    bool // like Behind, but for a reason other than lack of memory
 	NoRoom      bool // it reports orphans that do not fit into its quota
 }
 
@@ -61,7 +67,7 @@ type Space struct {
 	Quota       wire.Limits
 	Budget      int  // bytes of memory for all state
 	MemoryShort bool // over half of the memory for state is in use
-	Incomplete  bool // the node lacks state that it cannot hold
+	Incomplete  bool // the node lacks state for which it has no capacity
 	Leaving     bool // the node is being retired, is not admitted or is leaving the topic, and adopts nothing
 }
 
@@ -70,23 +76,23 @@ type Engine struct {
 	cfg          Config
 	node         Node
 	topics       map[string]*topic
-	sorted       []*topic // without members
+	sorted       []*topic // by name, without the members topic
 	members      *topic
 	access       *gossipstate.Access // nil in an open network
 	formerAccess *gossipstate.Access // the list before the latest change; may be nil
-	accessAt     time.Time           // when that was
+	accessAt     time.Time           // when the list last changed
 	ready        Ready
 	mustSave     bool
 	reader       bool // see SetReader
 
 	now          time.Time // of the latest input
 	started      time.Time
-	lastLife     time.Time // about when this node last ran before that; zero if unknown
-	heardByPeers time.Time // the same according to peers, if the store is older than their copy
+	lastLife     time.Time // approximately when this node last ran before it started; zero if unknown
+	heardByPeers time.Time // like lastLife, but according to peers, if the store is older than their copy
 	downtime     keeper.Downtime
 	returned     bool // peers have forgotten this node
 
-	reportsSince, lastReport time.Time // of a follower: it has had reports without a break in between
+	reportsSince, lastReport time.Time // on a follower: the start and the end of the latest unbroken series of reports
 
 	progress     map[wire.ID]progress
 	nextProgress time.Time
@@ -103,7 +109,7 @@ type topic struct {
 	copies copyCheck
 	ruled  bool // the write rules have been applied once
 
-	leaving time.Time // when this node last was no holder; the others only looked absent until then
+	leaving time.Time // when this node last was not a holder; until then the other holders only appeared absent
 
 	horizon  horizon
 	own      ownEntries
@@ -117,7 +123,7 @@ type topic struct {
 	droppedOwnedClock storedMaximum
 	droppedTime       storedMaximum // see NoteDroppedTime
 	nextForget        time.Time
-	newestDropped     time.Time // when the newest tombstone was written that its owner has dropped
+	newestDropped     time.Time // the time of writing of the newest tombstone that its owner has dropped
 }
 
 // New returns an Engine without topics. Join and Load each topic, and then call Start.
@@ -149,8 +155,8 @@ func (e *Engine) Join(name string, state *gossipstate.State) {
 	}
 }
 
-// Start records that the store has been loaded. lastLife is when the node last ran, or zero. downtime is what Start
-// returned then; the caller stores the new result.
+// Start records that the store has been loaded. lastLife is when the node last ran, or zero. downtime is the result of
+// Start in that run; the caller stores the new result.
 func (e *Engine) Start(lastLife time.Time, downtime []byte, now time.Time) []byte {
 	e.lastLife, e.started, e.now = lastLife, now, now
 	if lastLife.IsZero() || lastLife.After(now) {
@@ -161,7 +167,7 @@ func (e *Engine) Start(lastLife time.Time, downtime []byte, now time.Time) []byt
 	return e.downtime.Encode()
 }
 
-// Arrival says how an update reached this node.
+// Arrival describes how an update reached this node.
 type Arrival struct {
 	From          wire.ID       // zero for a change by this node
 	Age           time.Duration // since the owner's last proof of life, as the sender knows it
@@ -170,7 +176,7 @@ type Arrival struct {
 	Recovered     bool // a change by this node that merges its lost writes
 }
 
-// Applied reports a change of an owner's copy, including this node's own.
+// Applied records a change of an owner's copy, including this node's own.
 func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result, a Arrival, now time.Time) {
 	e.now = now
 	t := e.topics[name]
@@ -202,7 +208,7 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 	}
 }
 
-// Tick reports the time. Call it at least once a second, and before gossipstate.State.Expire.
+// Tick advances the time. Call it at least once a second, and before gossipstate.State.Expire.
 func (e *Engine) Tick(now time.Time) {
 	e.now = now
 	e.updateHorizons()
@@ -216,8 +222,8 @@ func (e *Engine) Tick(now time.Time) {
 		t.requestReview()
 	}
 	switch {
-	case e.clock().Suspect(): // silences that began before this process are measured by the wall clock
-	case e.reader: // it drops the copies that its sources have dropped
+	case e.clock().Suspect(): // forget no owner: a silence that began before this process is measured by the wall clock
+	case e.reader: // a reader drops a copy only when its sources have dropped it
 	case e.cfg.Follower:
 		e.forgetUnheard()
 	case !e.cfg.Trusted:
@@ -227,7 +233,7 @@ func (e *Engine) Tick(now time.Time) {
 	}
 }
 
-// forgetRecent releases what a topic remembers only for a while.
+// forgetRecent releases the clocks that noteYielded has recorded, once the store has caught up with them.
 func (t *topic) forgetRecent() {
 	if len(t.own.dropped) == 0 || !t.due(&t.nextForget, policy.MaintainEvery) {
 		return

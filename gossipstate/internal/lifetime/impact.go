@@ -1,12 +1,18 @@
 package lifetime
 
-// This file predicts what a change of a write rule or of a role does to the keys of a topic.
-
 import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file predicts what a change of a write rule or of a role does to the keys of a topic. It changes nothing. For
+// example:
+//
+//  1. Node A writes key cfg/k, and the authority B copies it.
+//  2. An operator asks B for a rule under which only B may write cfg/. The rule would hide A's entry.
+//  3. RuleImpact counts cfg/k as Kept and Pending, because it stays only if B adopts it, and under Room if it fits into
+//     B's quota. The command can then report that, or refuse the change.
 
 // Impact counts the keys that a change of a write rule affects.
 type Impact struct {
@@ -18,7 +24,7 @@ type Impact struct {
 }
 
 // RuleImpact compares what readers see in v with what they will see under the list after, in which the rule for prefix
-// has changed. If after is in force already, the result counts what still waits for adoption.
+// has changed. If that list is already in force, the result counts what still waits for adoption.
 func RuleImpact(v *keeper.View, self wire.ID, after *gossipstate.Access, prefix string) (impact Impact) {
 	now := uint64(v.Wall.UnixMilli())
 	stays := func(r gossipstate.Record) bool {

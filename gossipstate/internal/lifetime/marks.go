@@ -1,11 +1,5 @@
 package lifetime
 
-// This file holds marks, the elements of the version vector of received writes.
-//
-// A mark and a write match exactly if they name the same generation. A lineage lists only recent generations, so the match
-// can also be inexact. The omitted generations may hide a lost disk, after which the owner has used its versions again. An
-// inexact match therefore counts only if the copy can have had the write: a key leaves a copy only when the floor passes it.
-
 import (
 	"encoding/binary"
 
@@ -14,7 +8,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// mark says that a node has received an owner's commits of one generation, up to a version.
+// This file holds marks, the elements of the version vector of received writes. For example:
+//
+//  1. Node A writes key k at version 5. B copies A's state up to version 9, and later deletes k.
+//  2. B forgets A and drops its copy. B keeps a mark: A, A's generation, version 9.
+//  3. C returns with an adopted copy of k, which names A's version 5 as its source.
+//  4. The mark covers that version, so B knows that it has received the write before.
+//
+// A mark and a write match exactly if they name the same generation. A lineage lists only recent generations, so the
+// match can also be inexact. The omitted generations may hide a lost disk, after which the owner has used its versions
+// again. An inexact match therefore counts only if the copy can have had the write: a key leaves a copy only when the
+// floor passes it.
+
+// mark records that a node has received an owner's commits of one generation, up to a version.
 type mark struct {
 	Owner      wire.ID
 	Generation wire.Generation
@@ -22,8 +28,8 @@ type mark struct {
 	Newest     uint64       // the latest origin.Write.Time in the dropped copy
 	Floor      wire.Version // of that copy
 	Keys       keyFilter    // of its shared entries
-	AndEarlier bool         // it also stands for all earlier generations
-	Hearsay    bool         // it comes from a peer that may write less than this node, and so cannot end a key under a rule
+	AndEarlier bool         // the mark also stands for all earlier generations
+	Hearsay    bool         // the mark comes from a peer with fewer write permissions, and so cannot remove a key that has a write rule
 }
 
 // keyFilter is a Bloom filter with one bit for each key. It excludes few keys once it holds more than about a hundred.
@@ -38,7 +44,7 @@ func filterOf(entries []gossipstate.Record) (filter keyFilter) {
 
 func filterBit(key string) keyFilter { return 1 << (wire.KeyHash(key)[0] % 64) }
 
-// marksOf returns the marks for the state under d, by rising generation. One with AndEarlier may follow.
+// marksOf returns the marks for the state with digest d, by ascending generation. A mark with AndEarlier may come last.
 func marksOf(d *wire.Digest, newest uint64, keys keyFilter) (marks []mark) {
 	history := origin.HistoryOf(d)
 	m := mark{Owner: d.Owner, Newest: newest, Floor: d.Floor, Keys: keys}
@@ -53,8 +59,8 @@ func marksOf(d *wire.Digest, newest uint64, keys keyFilter) (marks []mark) {
 	return marks
 }
 
-// marksOfHeld is like marksOf for one write and a held copy. accounted is whether the copy has that write, or a newer
-// entry under its key.
+// marksOfHeld is like marksOf, but for testing one write against a copy that is still held. accounted is whether the
+// copy has that write, or a newer entry under its key.
 func marksOfHeld(d *wire.Digest, accounted bool) []mark {
 	marks := marksOf(d, 0, 0)
 	for i := range marks {
@@ -86,7 +92,8 @@ func (m *mark) covers(w *sourced) bool {
 	case s.Generation < m.Generation, s.Trimmed == 0, s.Trimmed < m.Generation:
 		return false
 	}
-	// The owner has restarted so often that it no longer lists m. A newer write may come from a restored disk.
+	// The owner has restarted so often that its lineage omits m's generation. A newer write may come from a restored
+	// disk.
 	return writeOf(w.Record).Time() <= m.Newest && m.mayHaveHad(w)
 }
 
@@ -99,7 +106,7 @@ func (m *mark) mayHaveHad(w *sourced) bool {
 }
 
 func (m mark) checksum() uint64 {
-	m.Newest, m.Floor, m.Keys = 0, 0, 0 // holders can differ in them
+	m.Newest, m.Floor, m.Keys = 0, 0, 0 // these fields can differ between holders
 	hash := wire.Sum(appendRows(nil, []mark{m}))
 	return binary.BigEndian.Uint64(hash[:])
 }

@@ -14,9 +14,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file keeps obsolete writes from returning. A node refuses a copy that has one, and objects to it in its next
-// review. The copy's owner then withdraws the write. If the owner is not running, the nodes that hold the copy drop it,
-// and adopt the rest.
+// This file keeps obsolete writes from returning. For example:
+//
+//  1. Node A writes key k, and B and C copy it. C is cut off, and adopts k because A seems dead.
+//  2. B deletes k. A withdraws its value, and B later drops the tombstone.
+//  3. C reconnects and offers its copy. B has received that write and no longer shows it, so the write is obsolete.
+//  4. B refuses C's copy, and objects to the write in its next review.
+//  5. C withdraws the write, and B accepts C's next copy. If C is not running, the nodes that hold its copy drop the
+//     copy instead, and adopt its other keys.
 
 // refusedCopy is the latest copy of one owner in which this node has found obsolete writes.
 type refusedCopy struct {
@@ -59,7 +64,8 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 	})
 	for _, w := range c.writes {
 		mayEnd := func(id wire.ID) bool { return t.mayEnd(id, w.Record) }
-		// A node that cannot have the write withdrawn refuses it only until those that can have had their turn.
+		// A node whose objection does not count refuses the write only until those whose objections count have had time
+		// to object.
 		if t.isObsolete(&w) && (t.mayObject(&w) || slices.ContainsFunc(pending, mayEnd)) {
 			return true
 		}
@@ -113,18 +119,19 @@ func (t *topic) isObsolete(w *sourced) bool {
 	case !t.wouldReplace(w.Record, shown) && !t.mayOutlast(w.Record, shown):
 		return false
 	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
-		return false // a tombstone matters only if the key has been created again
+		return false // a tombstone is obsolete only if the key has been created again
 	case isValue && t.isRevoked(arriving.Author):
 		return t.node.Peer(w.Owner).Reviews
-	case !w.Live() && t.predatesMark(arriving): // it counts as received
+	case !w.Live() && t.predatesMark(arriving): // the tombstone counts as received
 	case t.received(w) == noEvidence, t.precedesHidden(w, shown):
 		return false
 	}
 	return !t.holdsUnshown(w.Record)
 }
 
-// precedesHidden reports whether w may have been replaced only by a value that a write rule hides. That replaces nothing
-// until a permitted writer adopts it. A delete may have come in between, so tombstones stay beside a hidden value.
+// precedesHidden reports whether w may have been replaced only by a value that a write rule hides. Such a value
+// replaces nothing until a permitted writer adopts it. The key may have been deleted between the two writes, so
+// tombstones are kept while a hidden value exists.
 func (t *topic) precedesHidden(w *sourced, shown gossipstate.Record) bool {
 	for _, next := range t.state.Hidden(w.Entry.Key) {
 		switch {
@@ -162,7 +169,8 @@ func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
 	return r.Live() && !t.hidesExpired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
 }
 
-// hidesExpired reports whether the value e expired so long ago that this node would not show it.
+// hidesExpired reports whether the value e has expired, and this node would no longer show it. A follower hides a value
+// only after policy.FollowerLag.
 func (t *topic) hidesExpired(e *wire.Entry) bool {
 	if !t.expired(e) {
 		return false
@@ -170,7 +178,8 @@ func (t *topic) hidesExpired(e *wire.Entry) bool {
 	return !t.cfg.Follower || t.wall()-e.Expires > uint64(policy.FollowerLag.Milliseconds())
 }
 
-// mayOutlast reports whether r would add a value that shows once shown has gone. Nothing is kept to hide a newer value.
+// mayOutlast reports whether r is a newer value that would become visible once shown is dropped. Tombstones are not
+// kept in order to hide a newer value.
 func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
 	if !r.Live() || !isNewer(r, shown) {
 		return false
@@ -181,8 +190,8 @@ func (t *topic) mayOutlast(r, shown gossipstate.Record) bool {
 	})
 }
 
-// predatesMark recognizes a tombstone by its time, if it may lack its source or its author's marks have been
-// discounted. An error would only let a newer, concurrent value win.
+// predatesMark reports whether the tombstone w counts as received because of its time. That applies if it may lack its
+// source, or if its author's marks have been discounted. A wrong result would only let a newer, concurrent value win.
 func (t *topic) predatesMark(w origin.Write) bool {
 	lacksSource := w.Ending() == origin.Lapsed || (w.Copy && w.Source().Version == 0)
 	return slices.ContainsFunc(t.receipts.marks[w.Author], func(m mark) bool {
@@ -200,7 +209,7 @@ func (t *topic) isWriter(id wire.ID) bool {
 	return isMember && !t.access.ReadOnly(id)
 }
 
-// mayEnd reports whether member's objection to r counts. No member can remove in this way what it could not delete.
+// mayEnd reports whether member's objection to r counts. An objection cannot remove what the member could not delete.
 func (t *topic) mayEnd(member wire.ID, r gossipstate.Record) bool {
 	return t.permits(member, r.Entry.Key) || t.isAuthority(member) || !t.permits(r.Owner, r.Entry.Key)
 }
@@ -230,7 +239,7 @@ func (t *topic) objections() (all []objection) {
 	return all[:min(len(all), maxObjections)]
 }
 
-// takeObjections finds the entries to which a peer objects.
+// takeObjections records the held entries to which a peer objects.
 func (t *topic) takeObjections(peer wire.ID, request *Report) {
 	if !t.isWriter(peer) {
 		return
@@ -260,7 +269,8 @@ func (t *topic) sharedEntries(owner wire.ID) []gossipstate.Record {
 	})
 }
 
-// reviewObjections forgets the objections that have been met, and drops the copies whose owners cannot meet them.
+// reviewObjections forgets the objections that have been resolved, and drops the copies whose owners cannot withdraw
+// the obsolete writes.
 func (t *topic) reviewObjections() {
 	if len(t.refused)+len(t.objected) == 0 {
 		return
@@ -312,8 +322,8 @@ func (t *topic) withdrawObsolete(commit func(Commit)) {
 	t.own.yielding = false
 }
 
-// Refused returns, sorted, the copies that this node would refuse again. It asks for an obsolete one once in each
-// settleTime, to learn which peers still hold it.
+// Refused returns, sorted, the copies that this node would refuse again. It omits an obsolete copy once in each
+// settleTime, so that the node requests it and learns which peers still hold it.
 func (e *Engine) Refused(name string) (items []wire.Item) {
 	t := e.topics[name]
 	for _, c := range t.refused {

@@ -12,7 +12,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds what a node does beside releases before 0.5, which neither give reports nor take objections.
+// This file handles members of releases before 0.5, which neither send reports nor accept objections. For example:
+//
+//  1. Node B has a gap, and syncs with A, which runs release 0.4.
+//  2. A cannot send a report, so B treats the complete sync as the report of a witness, and closes its gaps.
+//  3. Later A offers a copy with an obsolete write of key k. B refuses it, but cannot make A withdraw the write.
+//  4. B signs what it shows under k, a value or a deletion, with a higher clock. The obsolete write then loses on all
+//     nodes, and B accepts A's copy.
 
 // legacyMarkPrefix begins the owned keys under which release 0.4 names the copies that it has dropped.
 const legacyMarkPrefix = gossipstate.LayerPrefix + "handover/"
@@ -43,7 +49,7 @@ func valuesOf(records iter.Seq[gossipstate.Record]) (values [][]byte) {
 	return values
 }
 
-// syncedWithOlder takes a complete sync as the report of a witness, and the legacy marks as its marks.
+// syncedWithOlder treats a complete sync as the report of a witness, with the legacy marks as the report's marks.
 func (t *topic) syncedWithOlder() {
 	if t.reviews.latest = t.now; !t.needsReview() || t.now.Sub(t.reviews.urgentSince) < 2*adoptStep {
 		return // the peer may have pinned a successor, and be about to adopt it
@@ -53,7 +59,8 @@ func (t *topic) syncedWithOlder() {
 	t.endReviewedPins(t.viewOf(&Report{marks: legacyMarks(valuesOf(t.state.Scan(legacyMarkPrefix, "")))}))
 }
 
-// overrule signs what this node shows again, above the obsolete writes of owners that take no objections.
+// overrule returns mutations that sign what this node shows again, above the obsolete writes of owners that accept no
+// objections.
 func (t *topic) overrule() (mutations []gossipstate.Mutation) {
 	if len(t.reviews.gaps) > 0 {
 		return nil
@@ -79,8 +86,9 @@ func (t *topic) overrule() (mutations []gossipstate.Mutation) {
 	return mutations
 }
 
-// isGuarded reports whether the other holders keep the deleted keys of this node from returning after an absence of that
-// length. Release 0.4 keeps its tombstones for that, and later ones object. Without an older member, rule 1 always holds.
+// isGuarded reports whether the other holders keep this node's deleted keys from returning after an absence of the
+// given length. Release 0.4 does so by keeping its tombstones, and later releases by objecting. If no member runs an
+// older release, the result is true, because rule 1 then has no exception.
 func (t *topic) isGuarded(absence time.Duration) bool {
 	keepTombstones, anyOlder := absence < t.cfg.TombstoneTTL, false
 	for _, m := range t.members.state.Items() {

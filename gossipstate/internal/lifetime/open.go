@@ -1,9 +1,5 @@
 package lifetime
 
-// This file holds the dormant copies of an open network. An owner is dormant if it had been silent for so long, when the
-// store was loaded, that all other nodes may have forgotten it. Its copies are neither served nor readable until the
-// owner is heard or a peer offers them.
-
 import (
 	"cmp"
 	"slices"
@@ -13,6 +9,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file holds the dormant copies of an open network. An owner is dormant if it had been silent for so long, when
+// the store was loaded, that all other nodes may have forgotten it. For example:
+//
+//  1. Node B stores a copy of A's state, and is switched off for more than half of ForgetAfter.
+//  2. B starts, and sets A's copies aside. They are neither served nor readable.
+//  3. If B hears a beat of A, or a peer offers A's copies, they become active again.
+//  4. Otherwise B erases them and quarantines A, once A has been silent for ForgetAfter.
 
 // Dormant is one copy of a dormant owner.
 type Dormant struct {
@@ -123,7 +127,8 @@ func (e *Engine) expireDormant() {
 	}
 }
 
-// forgottenSince returns the time from which an owner whose retention ended at expired is told that it was forgotten.
+// forgottenSince returns the time from which a returning owner is told that it was forgotten. expired is when its
+// retention ended.
 //
 // Normally that is expired itself. But if this node was down then, and for so long that running peers would have
 // forgotten it too, the whole network may have been down, and no node has replaced the owner's keys. Telling every owner

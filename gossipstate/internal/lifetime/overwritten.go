@@ -1,10 +1,5 @@
 package lifetime
 
-// This file decides when this node withdraws its values that other owners have overwritten or deleted.
-//
-// While a holder is away, these values wait for hours. A search therefore examines only those that have changed, until a summary of
-// the others shows that the wait of one may be over.
-
 import (
 	"maps"
 	"slices"
@@ -16,15 +11,25 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// waiting summarizes the overwritten values that searches have left. Its times and deleters may also stem from values that have
-// gone since, which only brings the next full search forward.
+// This file decides when this node withdraws its values that other owners have overwritten or deleted. For example:
+//
+//  1. Node A writes key k, and B overwrites it. B's entry is the successor of A's.
+//  2. A receives the successor, but keeps its own value: a holder that saw the withdrawal first would need a review.
+//  3. A stores the successor, and all holders stay in contact for settleTime.
+//  4. A withdraws its value. It does not wait for the holders if it is short of memory or quota.
+//
+// While a holder is away, step 3 takes hours. A search therefore examines only the values that have changed, until a
+// summary of the others shows that one of them may be due.
+
+// waiting summarizes the overwritten values that earlier searches found not yet due. Its times and deleters may also
+// come from values that have since been removed, which only causes an earlier full search.
 type waiting struct {
-	contests uint64              // of the state, at the last search
-	access   *gossipstate.Access // likewise
+	contests uint64              // State.Contests at the last search
+	access   *gossipstate.Access // the access list at the last search
 	size     int                 // of the values in memory, in bytes
 	retry    []string            // the keys to examine again even if they do not change
 
-	since    time.Time        // when the first of them was overwritten; zero if there is none that time releases
+	since    time.Time        // when the first value was overwritten; zero if no value becomes due by time
 	written  uint64           // the earliest wire.Entry.Written of their successors
 	deleters map[wire.ID]bool // the owners of the successors that are tombstones
 }
@@ -61,8 +66,8 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 	return mutations
 }
 
-// changedBeaten returns, sorted, the overwritten values that have changed since the last search. suffice is false if others may be
-// due too.
+// changedBeaten returns, sorted, the keys of the overwritten values that have changed since the last search. suffice is
+// false if other values may be due too.
 func (t *topic) changedBeaten(space Space) (keys []string, suffice bool) {
 	w := t.own.waiting
 	if w == nil || w.access != t.access || t.pins.active.len() > 0 {
@@ -88,8 +93,8 @@ func (t *topic) changedBeaten(space Space) (keys []string, suffice bool) {
 	return keys, true
 }
 
-// recount returns those of keys under which this node still has an overwritten value. It forgets the others, and updates
-// waiting.size. fresh is set if that does not include any of them yet.
+// recount returns those of keys under which this node still has an overwritten value. It forgets the others, and
+// updates waiting.size. fresh means that waiting.size does not include any of the keys yet.
 func (t *topic) recount(keys []string, fresh bool) []string {
 	w := t.own.waiting
 	return slices.DeleteFunc(keys, func(key string) bool {
@@ -137,12 +142,13 @@ func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	return !successor.Live() && t.nearlyFull(successor.Owner, space.Quota)
 }
 
-// waitIsOver reports whether time has released a value that was overwritten at since, by an entry with the given Written.
+// waitIsOver reports whether enough time has passed to withdraw a value that was overwritten at since, by an entry with
+// the given Written.
 func (t *topic) waitIsOver(since time.Time, written uint64) bool {
 	if t.isSettled(since) || t.now.Sub(since) >= t.cfg.TombstoneTTL {
 		return true
 	}
-	// Holders that forget this node no longer keep a tombstone for the sake of its value.
+	// Withdraw before the holders can forget this node: after that they no longer keep a tombstone to hide its value.
 	return keeper.LongSilent(t.writtenAt(&wire.Entry{Written: written}), t.cfg.ForgetAfter, t.now)
 }
 

@@ -13,23 +13,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file stores a topic's pins and gaps.
+// This file stores a topic's pins and gaps. They normally fit into one record. Many pins go into further records, the
+// parts, so that no write needs memory for all of them. For example:
 //
-// They normally fit into one record. Many pins go into further records, the parts, so that no write needs memory for all of them.
-// Saves alternate between two series of parts, and write the main record last, so a crash leaves either the old pins or the new.
+//  1. Node B returns after a mass delete, and pins thousands of values.
+//  2. B writes them as parts of series 0, and then the main record, which names that series.
+//  3. Some pins end. B writes the remaining ones as series 1, then the main record, and then deletes series 0.
+//  4. B crashes during step 3. The main record names a complete series, so B loads either the old pins or the new.
 
 // groupBytes is the footprint of pins at which a storedGroup is full, and becomes a part. Guess.
 const groupBytes = 1 << 20
 
 // storedParts describes the parts in the store.
 type storedParts struct {
-	series int    // that the main record names
+	series int    // the series that the main record names
 	count  [2]int // of each series, including those left by an interrupted save
-	unsure []byte // a main record whose write has failed, and may have reached the disk all the same
+	unsure []byte // a main record whose write has failed, but may have reached the disk
 }
 
-// storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
-// that a write rule hides kind 2.
+// storedPins is the stored form of a topic's pins and gaps. Release 0.4 stores no sources or gaps, and uses kind 2 for
+// the entries that a write rule hides.
 type storedPins struct {
 	Groups []storedGroup `json:"groups,omitzero"`
 	Gaps   []byte        `json:"gaps"`            // rows, as in a report
@@ -125,7 +128,7 @@ func (t *topic) encodeMainRecord(stored storedPins) ([]byte, error) {
 	return json.Marshal(stored)
 }
 
-// deleteParts shortens a series from its end, so that loadPins finds all that a crash leaves of it.
+// deleteParts deletes parts from the end of a series, so that a crash leaves no hole at which loadPins would stop.
 func (t *topic) deleteParts(series, keep int, write func(record string, value []byte) error) error {
 	for count := &t.pins.parts.count[series]; *count > keep; *count-- {
 		if err := write(t.partRecord(series, *count-1), nil); err != nil {
@@ -135,7 +138,8 @@ func (t *topic) deleteParts(series, keep int, write func(record string, value []
 	return nil
 }
 
-// storedGroups yields the pins, and then the ended pins of the other keys. It reports with each group whether that is full.
+// storedGroups yields the active pins, and then the ended pins of the other keys. With each group it reports whether
+// the group is full.
 func (t *topic) storedGroups() iter.Seq2[storedGroup, bool] {
 	return func(yield func(storedGroup, bool) bool) {
 		if t.yieldGroups(&t.pins.active, false, yield) {

@@ -1,7 +1,5 @@
 package lifetime
 
-// This file holds the container of pins. After a mass delete there are as many as there were keys.
-
 import (
 	"iter"
 	"maps"
@@ -12,6 +10,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file holds pinSet, a compact container of pins. For example:
+//
+//  1. Node A deletes most of its keys and drops the tombstones while B is away.
+//  2. B returns, and one update of A makes it pin all those values.
+//  3. The pins have the same owner, kind and time, so they share one pinGroup, and each keeps only its entry and the
+//     version of its source.
+//  4. A review ends the pins. When the last one is removed, the set releases its maps.
 
 // EntryFootprint is what the memory budget counts for an entry, besides its size.
 var EntryFootprint = gossipstate.Footprint(&wire.Digest{Entries: 1}) - gossipstate.Footprint(&wire.Digest{})
@@ -35,7 +41,7 @@ type packedPin struct {
 	*pinGroup
 }
 
-// pinGroup holds the fields that they share. It is never changed.
+// pinGroup holds the fields that the pins of one change share. It is immutable.
 type pinGroup struct {
 	owner, signer    wire.ID
 	trimmed          wire.Generation
@@ -55,7 +61,7 @@ func (s *pinSet) lookup(key string) (p pin, pinned bool) {
 	return s.unpack(packed), true
 }
 
-// get is like lookup.
+// get is like lookup, but returns only the pin.
 func (s *pinSet) get(key string) pin {
 	p, _ := s.lookup(key)
 	return p
@@ -96,7 +102,7 @@ func (s *pinSet) remove(key string) {
 	delete(s.packed, key)
 	delete(s.disputes, key)
 	if len(s.packed) == 0 {
-		*s = pinSet{} // a map keeps its largest size
+		*s = pinSet{} // release the maps, which never shrink
 	}
 }
 

@@ -1,8 +1,5 @@
 package lifetime
 
-// This file pins entries that would leave the merged view without a successor. An entry and its successor belong to
-// different owners, so they travel separately, and the access list can overtake both.
-
 import (
 	"bytes"
 	"slices"
@@ -13,14 +10,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// adoptStep spaces the holders' turns to adopt an orphan. Guess: longer than a rumor and a pull take.
+// This file pins entries that would leave the merged view without a successor. An entry and its successor belong to
+// different owners, so they travel separately, and the access list can overtake both. For example:
+//
+//  1. Node A writes k=1, and C copies it.
+//  2. B overwrites it with k=2. A receives that, and withdraws k=1.
+//  3. A's withdrawal reaches C before B's write. C would read k as deleted, so it pins k=1: it keeps showing and
+//     storing it.
+//  4. B's write arrives, and the pin ends. Readers on C see k change from 1 to 2.
+//
+// If the successor never arrives, a review ends the pin (review.go). An entry that is pinned because its owner's copy
+// was dropped, or because a write rule hides it, is an orphan and waits for adoption (adoption.go).
+
+// adoptStep staggers the holders' attempts to adopt an orphan. Guess: longer than a rumor and a pull take.
 const adoptStep = 2 * time.Second
 
-// pinKind says why an entry has left the merged view. The values are stored.
+// pinKind is the reason why an entry has left the merged view. The values are stored.
 type pinKind uint8
 
 const (
-	replaced pinKind = iota // its owner gave it up, so it has or had a successor
+	replaced pinKind = iota // its owner removed it, so it has or had a successor
 	orphaned                // its copy was dropped, or a write rule hides it; a permitted holder adopts it
 )
 
@@ -30,7 +39,7 @@ type pin struct {
 	since time.Time
 	// unnamed is set if an adopted copy must not name the source; see sourceFor.
 	unnamed bool
-	deleted bool // it has ended without a successor, and is stored as a tombstone
+	deleted bool // the pin has ended without a successor, and is stored as a tombstone
 	dispute dispute
 }
 
@@ -38,7 +47,7 @@ func (p pin) hasValue() bool { return p.Live() && !p.deleted }
 
 type pins struct {
 	active  pinSet
-	ended   pinSet // stay in the store until their successors are there too
+	ended   pinSet // pins that have ended, but stay in the store until their successors are stored
 	endedAt time.Time
 	changed bool // since the last Save
 	parts   storedParts
@@ -47,13 +56,13 @@ type pins struct {
 	fresh  []string                      // the keys that it has pinned
 	ruling bool                          // it sets the write rules, and so moves entries out of the state and back
 	off    bool                          // it pins nothing
-	keeps  func(gossipstate.Record) bool // whether a value is to stay; nil in a change by the owner
+	keeps  func(gossipstate.Record) bool // reports whether a value is to stay; nil in a change by the owner
 
 	adopting, noRoom      bool
 	nextReview, nextAdopt time.Time
 }
 
-// rest is the pause after a pass over all pins, so that many of them take only a few percent of a core. Guess.
+// rest returns the interval after a pass over all pins, so that many pins take only a few percent of a core. Guess.
 func (p *pins) rest() time.Duration { return time.Duration(p.active.len()) * 50 * time.Microsecond }
 
 // Hold implements gossipstate.Guard.
@@ -137,8 +146,8 @@ func createdAgain(winner, shown gossipstate.Record) bool {
 	return winner.Live() && winner.Owner == shown.Owner && winner.Entry.Version > shown.Entry.Version && !isNewer(shown, winner)
 }
 
-// Install installs a change of this node. It pins nothing, unless other nodes have caused it: it merges lost
-// writes that were recovered from a peer, or gives up keys whose successors may not have arrived yet.
+// Install installs a change of this node. The change pins nothing, unless other nodes have caused it: that is, unless
+// it merges lost writes that were recovered from a peer, or removes keys whose successors may not have arrived yet.
 func (e *Engine) Install(name string, p *gossipstate.Pending, recovered bool) (result gossipstate.Result) {
 	t := e.topics[name]
 	if recovered || t.own.yielding {
@@ -181,15 +190,15 @@ func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
 		return false
 	case t.hidesOlder(shown):
 		return true
-	case t.pins.keeps == nil: // its owner has dropped it, perhaps because it had the withdrawal of the winner
+	case t.pins.keeps == nil: // the tombstone's owner has dropped it, perhaps after receiving the winner's withdrawal
 		return winner.Live() && shown.Owner != t.cfg.Self
 	case winner.Entry != nil, t.pins.ruling:
-		return true // another holder may still have the value that it has ended
+		return true // another holder may still have the value that the tombstone has deleted
 	}
 	return !t.cfg.Follower && t.isAwaited(shown.Entry)
 }
 
-// pinning runs a change that is not an update. It pins the values for which keeps is false only as tombstones.
+// pinning runs a change that is not an update. Values for which keeps returns false are pinned only as tombstones.
 func (t *topic) pinning(keeps func(gossipstate.Record) bool, change func()) {
 	held := t.pins.active.where(t.isHeld)
 	t.pins.keeps = keeps
@@ -206,8 +215,8 @@ func (t *topic) pinning(keeps func(gossipstate.Record) bool, change func()) {
 // isHeld reports whether p is still among the entries of the merged view, as in a dispute.
 func (t *topic) isHeld(p pin) bool { return slices.Contains(t.state.Writers(p.Entry.Key), p.Record) }
 
-// stampPins completes the pins that the latest change has made. former is the digest of the copy that it has replaced, if
-// any. It reports whether one of them waits for a review.
+// stampPins fills in the kind, source and time of the pins that the latest change has made. former is the digest of the
+// copy that the change has replaced, if any. stampPins reports whether one of the pins needs a review.
 func (t *topic) stampPins(kind pinKind, former *wire.Digest) (needsReview bool) {
 	for _, key := range t.pins.fresh {
 		p, pinned := t.pins.active.lookup(key)
@@ -233,7 +242,7 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (needsReview bool) 
 	return needsReview
 }
 
-// lostWithDisk reports whether r is missing from its owner's current copy although the owner has never given it up.
+// lostWithDisk reports whether r is missing from its owner's current copy although the owner has never removed it.
 func (t *topic) lostWithDisk(r gossipstate.Record, former, current *wire.Digest) bool {
 	switch {
 	case current.Lineage == "":
@@ -254,8 +263,8 @@ func (t *topic) newPin(r gossipstate.Record, kind pinKind, d *wire.Digest) pin {
 	return pin{sourced: w, kind: kind, since: t.now, unnamed: !t.node.Peer(r.Owner).Reviews}
 }
 
-// sourceFor returns the source that an adopted copy of r names. It names none in the state of an older release, which
-// also removes values that have not been replaced.
+// sourceFor returns the source that an adopted copy of r names. It returns none if r's owner runs an older release,
+// because such an owner also removes values that have not been replaced.
 func (t *topic) sourceFor(r gossipstate.Record) origin.Source {
 	p := t.pins.active.get(r.Entry.Key)
 	if p.Record != r {
@@ -292,7 +301,7 @@ func (t *topic) endDeleted(p pin) {
 	}
 }
 
-// endPin removes a pin, which stays in the store until all that this node now holds is there too.
+// endPin removes a pin. The pin stays in the store until everything that this node now holds is stored.
 func (t *topic) endPin(p pin) {
 	if p.hasValue() && t.access != nil {
 		t.copies.Remember(p.Record, t.now)
@@ -334,8 +343,9 @@ func (e *Engine) PinFootprint(name string) int {
 	return t.pins.active.footprint + t.pins.ended.footprint
 }
 
-// limitPins ends the oldest replaced pins if the topic takes twice the memory budget, as much as during a transfer. That needs
-// several snapshots without a review, as on a node whose memory is full. Such a node is not current.
+// limitPins ends the oldest replaced pins if the topic takes twice the memory budget, which is as much as it can take
+// during a transfer. That happens only after several snapshots without a review, as on a node whose memory is full.
+// Such a node is not current.
 func (t *topic) limitPins() {
 	budget := int64(t.node.Space(t.name).Budget)
 	room := max(budget, 2*budget-int64(t.state.Footprint()))
@@ -351,7 +361,7 @@ func (t *topic) limitPins() {
 	}
 }
 
-// hasSuccessor reports whether readers would see a successor of p without it.
+// hasSuccessor reports whether readers would see a successor of p if p were unpinned.
 func (t *topic) hasSuccessor(p pin) bool {
 	writers := t.state.Writers(p.Entry.Key)
 	if len(writers) == 0 {
@@ -381,8 +391,8 @@ func (t *topic) invalidate(p pin) {
 	}
 }
 
-// hidesOnlyNewer reports whether r is a tombstone that hides only a newer value. That value may be valid, so r is not adopted. It
-// shows if a review brings no withdrawal.
+// hidesOnlyNewer reports whether r is a tombstone that hides only a newer value. That value may be valid, so r is not
+// adopted. The value becomes visible unless a review leads to its withdrawal.
 func (t *topic) hidesOnlyNewer(r gossipstate.Record) bool {
 	return !r.Live() && t.state.Latest(r.Entry.Key).Live() && !t.hidesOlder(r)
 }

@@ -1,7 +1,5 @@
 package lifetime
 
-// This file holds the quarantine, which keeps a peer with a longer memory from bringing a forgotten owner back.
-
 import (
 	"time"
 
@@ -12,6 +10,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file holds the quarantine, which keeps a peer with an old copy from bringing a forgotten owner back. For
+// example:
+//
+//  1. Node A goes silent. B forgets it, and records A's last generation, version and beat in the quarantine.
+//  2. C, which was offline, returns and offers its old copy of A. B refuses it.
+//  3. A returns with a newer digest or beat. B lifts the quarantine, and accepts A's state again.
+//
+// If A never returns, its entry expires, or is evicted when the quarantine is full.
 
 const (
 	beatCheckRate  = 10 // beats of forgotten or dormant owners verified per second; each costs up to 4,096 hashes
@@ -67,7 +74,7 @@ func (e *Engine) expireForgotten() {
 	if !clock.Suspect() {
 		e.quarantineEnded("expired", e.Quarantine().Expire(e.now)...)
 	}
-	if !clock.Skewed { // this cannot wait for a check, because the first sync would wake the owners
+	if !clock.Skewed { // do not wait for a comparison of clocks: the first sync would reactivate the dormant owners
 		e.expireDormant()
 	}
 }
@@ -92,8 +99,8 @@ func (e *Engine) Remembers(owner wire.ID) bool {
 	return quarantined || e.IsDormant(owner)
 }
 
-// refusalOfForgotten returns the reason to ignore the update with digest d because its owner is forgotten, or "". If the
-// update came with a beat from after that, the quarantine is lifted.
+// refusalOfForgotten returns the reason to ignore the update with digest d because its owner is forgotten, or "". If
+// the update came with a beat from after the owner was forgotten, the quarantine is lifted.
 func (e *Engine) refusalOfForgotten(t *topic, d *wire.Digest, a Arrival) string {
 	heard, old := e.now.Add(-a.Age), a.Age > e.cfg.ForgetAfter
 	readsNotices := e.cfg.Trusted || e.cfg.Follower
@@ -105,7 +112,7 @@ func (e *Engine) refusalOfForgotten(t *topic, d *wire.Digest, a Arrival) string 
 		return "quarantined" // only a digest on members can show that the owner is alive
 	case t != e.members:
 	case readsNotices && len(e.claims(d.Owner, heard)) > 0:
-		return "" // applying it lifts the quarantine
+		return "" // applying the update lifts the quarantine
 	case e.Quarantine().Refuses(d):
 		if !e.provesReturn(d, a.Beat) {
 			return "quarantined"
@@ -133,7 +140,7 @@ func (e *Engine) provesReturn(d *wire.Digest, b *wire.Beat) bool {
 // is not quarantined, or may still return without giving up its keys.
 func (e *Engine) ForgottenNotice(owner wire.ID, now time.Time) *wire.Forgotten {
 	f, quarantined := e.Quarantine().Get(owner)
-	noOutage := e.returned && f.Since.Equal(e.outageGraceEnd()) // some peers ran the whole time, so there is no grace
+	noOutage := e.returned && f.Since.Equal(e.outageGraceEnd()) // some peers ran the whole time, so the grace period for outages does not apply
 	if !quarantined || (f.Since.After(now) && !noOutage) {
 		return nil
 	}

@@ -1,13 +1,20 @@
 package lifetime
 
-// This file holds what differs for a reader: a follower that holds no copies on members, and gives nothing back.
-
 import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file holds what differs for a reader: a follower that holds no copies on members, and sends no state to its
+// peers. For example:
+//
+//  1. Reader R fetches a published topic, with the copy of node A, from member B.
+//  2. R needs to know the members, for example to wait for their reports. It takes them from the access list.
+//  3. A goes silent. R does not forget A by itself, but drops A's copy when its sources have.
+//
+// If the members no longer build on a copy that R holds, R discards it without pinning its values.
 
 // SetReader records whether the node is a reader, and replaces Config.Follower.
 func (e *Engine) SetReader(reader, follower bool) { e.reader, e.cfg.Follower = reader, follower }

@@ -1,7 +1,5 @@
 package lifetime
 
-// This file holds the decisions that an Engine hands to its driver.
-
 import (
 	"iter"
 	"math/rand/v2"
@@ -11,6 +9,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file holds the decisions that an Engine hands to its driver. For example:
+//
+//  1. During a Tick on node B, a pinned value expires, and a topic needs a review.
+//  2. The Engine changes the state, and queues the resulting events and a request for a sync.
+//  3. The driver calls Ready, notifies the watchers, and starts the sync.
+//  4. The driver ranges over Commits, and signs and stores each one, such as an adoption or a withdrawal.
 
 // Cause is why a copy was dropped, or why readers see a change that no update made.
 type Cause uint8
@@ -42,14 +47,14 @@ type Change struct {
 	Dropped wire.Digest // of the copy that was dropped; zero if none was
 }
 
-// Gone is an owner whose copies have been dropped, except that on members, which holds its name. The driver removes it
-// from the failure detector, and then calls DropMember.
+// Gone is an owner whose copies have been dropped, except the one on members, which holds its name. The driver removes
+// the owner from the failure detector, and then calls DropMember.
 type Gone struct {
 	Owner wire.ID
 	Cause Cause
 }
 
-// Override reports keys for which the rule was overridden.
+// Override lists keys that were removed without a later write, as an exception to rule 1.
 type Override struct {
 	Topic  string
 	Reason Reason
@@ -74,8 +79,8 @@ func (e *Engine) Ready() *Ready {
 	return &taken
 }
 
-// emit reports events that are sorted by key. They join the previous Change where they can, because a Change takes more
-// memory than an event, and a review may end the pins of all keys at once.
+// emit queues events that are sorted by key. They are appended to the previous Change if possible, because a Change
+// takes more memory than an event, and a review may end the pins of all keys at once.
 func (t *topic) emit(events []gossipstate.Event, cause Cause) {
 	if len(events) == 0 {
 		return
@@ -89,7 +94,7 @@ func (t *topic) emit(events []gossipstate.Event, cause Cause) {
 	t.ready.Changes = append(t.ready.Changes, next)
 }
 
-// maxJoined is the number of events at which a Change takes no more, so that its slice is never copied at a large size.
+// maxJoined is the number of events at which a Change is full, so that appending never copies a large slice.
 const maxJoined = 256
 
 // continuesWith reports whether c can take the events of next, and still name each key once and in order.
@@ -114,7 +119,7 @@ type Commit struct {
 	ForgetBefore uint64
 }
 
-// Purpose says what a Commit does, in words that fit after "cannot".
+// Purpose describes what a Commit does, in words that fit after "cannot".
 type Purpose string
 
 const (
@@ -129,8 +134,8 @@ const (
 	Retract  Purpose = "withdraw keys that were deleted while this node was away"
 )
 
-// Commits yields the commits that are due after a Tick. Each builds on the previous one, so the driver makes it before
-// it takes the next. One that fails is yielded again by a later call.
+// Commits yields the commits that are due after a Tick. Each builds on the previous one, so the driver must make each
+// commit before it takes the next. A commit that fails is yielded again by a later call.
 func (e *Engine) Commits() iter.Seq[Commit] {
 	return func(yield func(Commit) bool) {
 		more := e.node.Self.Writable()

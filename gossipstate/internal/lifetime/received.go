@@ -11,12 +11,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file records which writes a node has received: a version vector with exceptions, as in WinFS.
+// This file records which writes a node has received: a version vector with exceptions, as in WinFS. For example:
 //
-// Invariant: if a write counts as received, then the node shows it, or it has been replaced. An owner removes only values
-// that have been replaced, so this holds for all versions of a held copy. It still holds when the copy is dropped, because
-// what the node showed of it is pinned, and what it could not decide about becomes an exception. To count a write wrongly
-// would delete it, so wherever a bound is reached, the node counts fewer.
+//  1. Node A writes key k at version 5. B copies it, so the write counts as received on B.
+//  2. B drops A's copy. It keeps a mark of the copy's version, and pins k.
+//  3. k is deleted, and the tombstone is dropped. The write still counts as received, so B refuses it if it returns.
+//  4. Suppose instead that B ends the pin because no node may adopt k. The write has not been replaced, so B records it
+//     as undecided: an exception that does not count as received, and may return.
+//
+// Invariant: if a write counts as received, then the node shows it, or it has been replaced. An owner removes only
+// values that have been replaced, so this holds for all versions of a held copy. It still holds when the copy is
+// dropped, because the entries that the node showed are pinned, and those that it could not decide about become
+// exceptions. Counting a write wrongly would delete it, so whenever a bound is reached, the node counts fewer writes.
 
 const (
 	// maxMarks is how many marks a topic keeps. A dropped owner takes one for each of its recent starts. Guess.
@@ -47,13 +53,14 @@ func (id writeID) compare(other writeID) int {
 		cmp.Compare(id.Author, other.Author), cmp.Compare(id.Time, other.Time))
 }
 
-// isNewer reports whether a was written after b. If b beats it all the same, then either the two were concurrent, or a has
-// followed the drop of b without counting on from it: its author ran an older release, had yet to learn the dropped clock, or has
-// overwritten a late write. No node can tell which, so none counts a as replaced.
+// isNewer reports whether a was written after b. If b nevertheless beats a, then either the two were concurrent, or a
+// was written after b had been dropped and did not continue from b's clock: a's author ran an older release, had yet to
+// learn the dropped clock, or has overwritten a late write. No node can tell which, so none counts a as replaced.
 func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(b).Time() }
 
-// NoteDroppedTime takes the origin.Write.Time of an entry that has left the state. The latest is stored, because a key that this
-// node creates must count as newer than all of those, even if the wall clock is behind after a restart.
+// NoteDroppedTime records the origin.Write.Time of an entry that has left the state. The latest is stored, because a
+// key that this node creates must count as newer than all such entries, even if the wall clock is behind after a
+// restart.
 func (t *topic) NoteDroppedTime(time uint64) { t.droppedTime.raise(time) }
 
 // DroppedTime returns the largest argument of NoteDroppedTime, or 0.
@@ -64,8 +71,8 @@ type receipts struct {
 	marks      map[wire.ID][]mark
 	count      int                       // of marks
 	sum        uint64                    // of their checksums
-	undecided  []writeID                 // sorted; they do not count although a mark or a copy covers them
-	extra      map[writeID]origin.Source // adopted copies that count although none does
+	undecided  []writeID                 // sorted; writes that do not count as received although a mark or a copy covers them
+	extra      map[writeID]origin.Source // adopted writes that count as received although no mark or copy covers them
 	lastWrites []writeID                 // sorted; see noteLastWrites
 	changed    bool                      // since the last Save
 }
@@ -92,7 +99,8 @@ func (r *receipts) forget(owner wire.ID) {
 	delete(r.marks, owner)
 }
 
-// discount makes none of an owner's values count as received. It keeps the time by which its tombstones are recognized.
+// discount stops all of an owner's values from counting as received. It keeps the time by which the owner's tombstones
+// are recognized; see predatesMark.
 func (r *receipts) discount(owner wire.ID, newest uint64) {
 	for _, m := range r.marks[owner] {
 		newest = max(newest, m.Newest)
@@ -110,7 +118,8 @@ func (r *receipts) all() (all []mark) {
 	return all
 }
 
-// trim forgets the oldest owners if there are too many marks, and enough of them that this is rarely needed.
+// trim forgets the oldest owners if there are too many marks. It frees a sixteenth of the limit, so that it rarely has
+// to run.
 func (r *receipts) trim() {
 	if r.count > maxMarks {
 		for _, m := range r.all()[maxMarks-maxMarks/16:] {
@@ -157,7 +166,7 @@ func (r *receipts) decide(shown writeID) {
 	}
 }
 
-// evidence is how well a node knows that it has received a write.
+// evidence is how certain a node is that it has received a write.
 type evidence uint8
 
 const (
@@ -225,7 +234,8 @@ func (t *topic) noteReceived(owner wire.ID, change *gossipstate.Result) {
 	}
 }
 
-// countsAsExtra reports whether to record an adopted write as received. Deletes leave half of the space to values.
+// countsAsExtra reports whether to record an adopted write as received. Deletes are recorded only while the list is
+// less than half full.
 func (t *topic) countsAsExtra(r gossipstate.Record) bool {
 	if r.Live() {
 		return t.isDecided(r)
@@ -252,7 +262,7 @@ func (t *topic) isDecided(r gossipstate.Record) bool {
 	return order > 0 || (order == 0 && shown.Live())
 }
 
-// noteRemoved keeps the invariant for an entry that this node has removed, rather than its owner.
+// noteRemoved keeps the invariant for an entry that was removed by this node, and not by its owner.
 func (t *topic) noteRemoved(w *sourced) {
 	switch {
 	case !w.Live(), t.isDecided(w.Record), t.received(w) == noEvidence:
@@ -264,8 +274,8 @@ func (t *topic) noteRemoved(w *sourced) {
 	}
 }
 
-// noteDropped follows the drop of the copy under d, which had the given shared entries. If keep is false, its owner's
-// values are not meant to stay, so they no longer count as received.
+// noteDropped records that the copy with digest d and the given shared entries has been dropped. If keep is false, its
+// owner's values are not meant to stay, so they no longer count as received.
 func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep bool) {
 	newest := t.wall()
 	if len(entries) > 0 {
@@ -288,11 +298,12 @@ func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep b
 	t.receipts.trim()
 }
 
-// Damaged reports that a stored copy could not be loaded. It may have held the values of dropped owners.
+// Damaged records that a stored copy could not be loaded. It resets the topic's receipts, because that copy may have
+// held the values of dropped owners.
 func (e *Engine) Damaged(name string) { e.topics[name].receipts = receipts{changed: true} }
 
-// IsDropped reports whether this node, or a peer whose report it has taken, has dropped the copy under d and kept its values.
-// The copy of a healthy owner is needed again all the same.
+// IsDropped reports whether this node, or a peer whose report it has applied, has dropped the copy with digest d and
+// kept its values. It returns false for a healthy owner, whose copy is needed again.
 func (e *Engine) IsDropped(name string, d *wire.Digest) bool {
 	t := e.topics[name]
 	last := sourced{source: origin.Source{Generation: d.Generation, Version: d.Version}}

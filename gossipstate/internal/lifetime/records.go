@@ -1,7 +1,5 @@
 package lifetime
 
-// This file holds what an Engine stores for each topic, apart from the copies.
-
 import (
 	"cmp"
 	"encoding/binary"
@@ -15,7 +13,16 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// The names of the records. The topic follows.
+// This file loads and saves what an Engine stores for each topic, apart from the copies. For example:
+//
+//  1. Node A writes key k. B overwrites it, and A receives B's write, which it will store with the next batch.
+//  2. A peer objects to A's value, so A withdraws it. A's own changes are stored at once.
+//  3. A crash now would leave neither value on A's disk. So A first saves B's entry with its pins (protect, MustSave).
+//  4. A crashes and restarts. Load reads the records, and A still shows B's value.
+//
+// Pins, gaps and dropped clocks reach the disk before the copies do, and receipts only afterwards.
+
+// The prefixes of the records' names. The topic's name is appended.
 const (
 	unverifiedRecord = "unverified/"
 	pinsRecord       = "pins/"
@@ -75,8 +82,8 @@ func (t *topic) loadOwn() {
 	}
 }
 
-// Save writes the records that have changed; an empty value deletes one. Those for write must be on disk before the
-// copies are, and those for writeAfter only afterwards.
+// Save writes the records that have changed; an empty value deletes one. Records passed to write must be on disk before
+// the copies are, and those passed to writeAfter only afterwards.
 func (e *Engine) Save(write func(record string, value []byte) error, writeAfter func(record string, value []byte)) error {
 	save := func(record string, changed *bool, encode func() ([]byte, error)) error {
 		if !*changed {
@@ -117,7 +124,7 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 // MustSave reports whether Save has to succeed before the next change of this node is stored.
 func (e *Engine) MustSave() bool { return e.mustSave }
 
-// Recovering reports a change that merges lost writes of this node, before it is stored.
+// Recovering examines a change that merges lost writes of this node, before it is stored.
 func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) {
 	e.now = now
 	t := e.topics[name]
@@ -129,7 +136,8 @@ func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) 
 	}
 }
 
-// protectFetched follows a change in which this node has taken its own copy from a peer. Its next commit stores that.
+// protectFetched protects the keys that were deleted or removed when this node fetched its own copy from a peer. The
+// node's next commit stores that copy.
 func (t *topic) protectFetched(change *gossipstate.Result) {
 	for _, entry := range change.Changed {
 		if entry.Tombstone {
@@ -141,8 +149,9 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 	}
 }
 
-// protectSuccessors stores the successors of the entries that new write rules hide. An authority stores the rules at once,
-// but other owners' writes only with the next batch, so after a crash those keys would read as deleted or go back.
+// protectSuccessors stores the successors of the entries that new write rules hide. An authority stores the rules at
+// once, but other owners' writes only with the next batch, so after a crash those keys would read as deleted or show
+// older values.
 func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 	if old == nil || list.Writers() == nil || !list.Authority(t.cfg.Self) {
 		return
@@ -182,7 +191,7 @@ func (e *Engine) Erase(name string) {
 	t.droppedTime.changed, t.droppedClock.changed, t.droppedOwnedClock.changed = true, true, true
 }
 
-// storedMaximum is a number that only rises, and has a record of its own.
+// storedMaximum is a number that only increases, and is stored in a record of its own.
 type storedMaximum struct {
 	value   uint64
 	changed bool // since the last Save

@@ -8,7 +8,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds the report that two nodes exchange in a review: see PROTOCOL.md, section 12.
+// This file encodes the report that two nodes exchange in a review; see PROTOCOL.md, section 12. For example:
+//
+//  1. Node B has a gap, and has refused a copy with an obsolete write. It syncs with C.
+//  2. B sends a request: a Report with only its gaps and objections.
+//  3. C answers with a Report of its own gaps, its copies, its marks and their exceptions.
+//  4. B parses the answer, with a bound on the length of every list, and applies it (review.go).
 
 const (
 	// maxObjections is how many obsolete writes one report names. The others follow in later reviews.
@@ -17,7 +22,7 @@ const (
 	MaxReport = 4 << 20
 )
 
-// Report is what one node says about a topic. A request has only gaps and objections.
+// Report describes one node's state of a topic. A request has only gaps and objections.
 type Report struct {
 	// unadopted is set while values wait for the sender to adopt them, and partial if some pins are not listed.
 	unadopted, partial bool
@@ -28,7 +33,7 @@ type Report struct {
 	marks      []mark
 	undecided  []writeID
 	orphans    []writeID // the pins that wait for adoption, and are values or hide one
-	lagging    []wire.ID // the members that have lately been out of touch
+	lagging    []wire.ID // the members that have recently been out of contact
 }
 
 // position names a state of an owner. The generation of a gap is 0.
@@ -38,7 +43,7 @@ type position struct {
 	Version    wire.Version
 }
 
-// objection says that a write in an owner's copy is obsolete.
+// objection declares a write in an owner's copy obsolete.
 type objection struct {
 	Owner wire.ID
 	Write writeID

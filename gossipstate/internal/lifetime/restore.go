@@ -1,7 +1,5 @@
 package lifetime
 
-// This file decides which keys of a backup are written again.
-
 import (
 	"bytes"
 	"cmp"
@@ -14,6 +12,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file decides which keys of a backup are written again. For example:
+//
+//  1. Node A writes keys j, k and m, and an operator makes a backup.
+//  2. All disks are lost. In the rebuilt network, B writes a new value of k.
+//  3. The operator restores the backup on C, which merges the saved copies into a Backup.
+//  4. Plan compares each key with what C holds. C writes j and m again, and keeps B's k because it may be newer.
+//
+// Keys that the network has removed on purpose since the backup are not written again (restore_outdated.go).
 
 // backupEntryBytes estimates the memory that a Backup needs per entry or copy, besides keys and values. Guess.
 const backupEntryBytes = 200
@@ -211,7 +218,8 @@ func (b *Backup) decide(t BackupTarget, k *backupKey, outdated bool) BackupStep 
 	return s
 }
 
-// overwrites excludes the keys of jobs and layers from Overwrite, because running code depends on their latest values.
+// overwrites reports whether Overwrite applies to key. It does not apply to the keys of jobs and layers, because
+// running code depends on their latest values.
 func (t BackupTarget) overwrites(key string) bool {
 	internal := strings.HasPrefix(key, gossipstate.WorkPrefix) || strings.HasPrefix(key, gossipstate.LayerPrefix)
 	return t.Overwrite && !internal

@@ -1,8 +1,5 @@
 package lifetime
 
-// This file tells a network that has removed something since a backup from one that has lost it. Tombstones cannot
-// show that, because they are dropped.
-
 import (
 	"slices"
 
@@ -10,6 +7,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file distinguishes a network that has removed something since a backup from one that has lost it. Tombstones
+// cannot show that, because they are dropped. For example:
+//
+//  1. Node A writes key k, and an operator makes a backup.
+//  2. A deletes k, and later drops the tombstone.
+//  3. The operator restores the backup. The network lacks k, just as it would after a loss.
+//  4. A's current digest shows that its state was built on the saved copy. That copy is therefore outdated, and k is
+//     not restored. Had A started again on an empty disk, k would be.
 
 // Outdated returns the owners whose saved copies the network has received and never lost. A key of such a copy that
 // the network lacks now was removed on purpose.
@@ -75,7 +81,8 @@ func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstat
 }
 
 // inherited returns the owners whose saved values another node has taken over, as a keeper or in an earlier restore,
-// and that node has dropped tombstones since. Its values alone would not count: a restore may be done in parts.
+// provided that node has dropped tombstones since. Holding some of the values is not enough, because a restore may be
+// done in parts.
 func (b *Backup) inherited(t BackupTarget) map[gossipstate.ID]bool {
 	owners := map[gossipstate.ID]bool{}
 	for key, k := range b.keys[t.Topic] {
@@ -90,8 +97,8 @@ func (b *Backup) inherited(t BackupTarget) map[gossipstate.ID]bool {
 	return owners
 }
 
-// listContinued reports whether list was built on the access list of the backup: a saved authority still continues
-// its copy, or has been removed by a successor.
+// listContinued reports whether list was built on the access list of the backup: the state of a saved authority still
+// builds on its saved copy, or a successor has removed that authority.
 func (b *Backup) listContinued(members *gossipstate.State, list *gossipstate.Access) bool {
 	return list != nil && slices.ContainsFunc(b.authorities, func(saved wire.Item) bool {
 		if list.Authority(saved.Owner) {

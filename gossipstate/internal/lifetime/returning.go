@@ -1,8 +1,5 @@
 package lifetime
 
-// This file decides which of its own shared keys a node gives up when it returns: those that other nodes may have
-// deleted without keeping a tombstone for it. That is needed only in an open network, and beside older releases.
-
 import (
 	"math"
 	"time"
@@ -11,6 +8,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file decides which of its own shared keys a node gives up when it returns: those that other nodes may have
+// deleted without keeping a tombstone for it. That is needed only in an open network, or if members run older releases.
+// For example, in an open network:
+//
+//  1. Node A writes key k, and is switched off for longer than ForgetAfter.
+//  2. B deletes k. It forgets A, and later drops the tombstone.
+//  3. A starts with k in its store. In the first sync, B reports that it has forgotten A.
+//  4. A's store confirms the long absence, so A removes its earlier shared keys before it publishes its state.
 
 // WasLongOffline reports whether, according to its store, this node was offline for so long that peers may have
 // forgotten it.
@@ -36,7 +42,7 @@ func (e *Engine) ToldForgotten(claim *wire.Forgotten, now time.Time) string {
 // Returned reports whether ToldForgotten has accepted a claim.
 func (e *Engine) Returned() bool { return e.returned }
 
-// coveredVersion returns the version up to which the state under d is the same as the copy that n names.
+// coveredVersion returns the version up to which the state with digest d is the same as the copy that n names.
 func coveredVersion(d *wire.Digest, n keeper.Notice) wire.Version {
 	if d.Generation <= n.Generation {
 		return n.Version
@@ -44,8 +50,9 @@ func coveredVersion(d *wire.Digest, n keeper.Notice) wire.Version {
 	return min(n.Version, gossipstate.VersionAt(d, n.Generation))
 }
 
-// ForgottenUpTo returns the version up to which this node must give up the shared keys of its state under d, because
-// peers have forgotten it. In a trusted network only a release shows that: other peers may never have held the topic.
+// ForgottenUpTo returns the version up to which this node must give up the shared keys of its state with digest d,
+// because peers have forgotten it. In a trusted network only a release notice shows that, since other peers may never
+// have held the topic.
 func (e *Engine) ForgottenUpTo(name string, d *wire.Digest) (version wire.Version) {
 	switch {
 	case name == wire.Members:
@@ -63,7 +70,7 @@ func (e *Engine) ForgottenUpTo(name string, d *wire.Digest) (version wire.Versio
 		outage = min(outage, e.started.Sub(e.heardByPeers))
 		switch {
 		case n.Topic != name, !n.After(e.heardByPeers):
-		case outage < e.cfg.ForgetAfter/2: // it was running behind a partition, whose other side may rely on it
+		case outage < e.cfg.ForgetAfter/2: // this node was running behind a partition, and peers on its side may rely on its keys
 		case e.topics[name].isGuarded(outage):
 		default:
 			version = max(version, coveredVersion(d, n.Notice))

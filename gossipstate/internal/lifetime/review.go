@@ -12,20 +12,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds reviews, by which a node that has missed tombstones finds out which keys were deleted.
+// This file holds reviews, by which a node that has missed tombstones finds out which keys were deleted. For example:
 //
-// A value can leave its owner's copy for two reasons: the key was deleted, or another owner has overwritten it. A node that
-// sees neither a tombstone nor the newer write (the successor) cannot tell which. It pins the value, and records a gap: the
-// version of that owner up to which it may have missed something.
+//  1. Node A writes key k, and B and C copy it. C is switched off.
+//  2. k is deleted, and all its entries and tombstones are dropped.
+//  3. C returns and fetches A's copy, which lacks k. Either k was deleted, or another owner has overwritten it and that
+//     write (the successor) has yet to arrive. C cannot tell which. It pins the value, and records a gap: the version
+//     of A up to which it may have missed something.
+//  4. After its next sync, C asks B for a Report. B has followed A past that version without a gap, so it is a witness.
+//  5. Once C holds everything that B holds, it has every successor. It closes the gap, and treats the values that still
+//     have no successor, such as k, as deleted.
 //
-// After its next sync, the node asks the peer for a Report. A peer that has followed the owner past that version without a gap
-// is a witness. Once the node holds everything that a witness holds, it has every successor. It closes the gap, and treats the
-// values that still have no successor as deleted.
-//
-// Invariant: a node without gaps holds the successor of each replaced write that it has received, unless the key has been
-// deleted since.
+// Invariant: a node without gaps holds the successor of each replaced write that it has received, unless the key has
+// been deleted since.
 
-// minReviewPause is the first pause between two requests for a review. It grows to half of settleTime. Guess.
+// minReviewPause is the initial backoff between two requests for a review. It grows to half of settleTime. Guess.
 const minReviewPause = time.Second
 
 // maxTaken bounds reviews.taken. Most holders have the same marks. Guess.
@@ -34,8 +35,8 @@ const maxTaken = 64
 // reviews is the state of the reviews on one topic.
 type reviews struct {
 	gaps     map[wire.ID]wire.Version // the version of each owner for which a witness is needed
-	closed   map[wire.ID]wire.Version // gaps that stay in the store until the copies that closed them are there too
-	gapsAt   time.Time                // when the latest was opened
+	closed   map[wire.ID]wire.Version // closed gaps, which stay in the store until the copies that closed them are stored
+	gapsAt   time.Time                // when the latest gap was opened
 	reported map[wire.ID]time.Time    // when each holder's report was last applied, while a review is needed
 	ahead    map[wire.ID]time.Time    // when a holder's latest report named writes that this node could not get
 	latest   time.Time                // when any holder last reported, whether or not this node could apply the report
@@ -94,7 +95,7 @@ func (t *topic) needsReview() bool {
 	return len(t.reviews.gaps)+t.pins.active.len()+len(t.refused)+len(t.objected) > 0
 }
 
-// requestReview asks for syncs, with a growing pause, for as long as a review is needed. It asks for one with any
+// requestReview asks for syncs, with a growing backoff, for as long as a review is needed. It asks for one with any
 // holder, which the zero ID stands for, and for one with each peer that is involved in a refused copy or a dispute.
 func (t *topic) requestReview() {
 	r := &t.reviews
@@ -118,7 +119,7 @@ func (t *topic) requestReview() {
 	}
 }
 
-// Synced reports that this node has fetched what a peer has of a topic. It returns the request for a review, or nil.
+// Synced records that this node has fetched a peer's state of a topic. It returns the request for a review, or nil.
 // marks is the peer's MarksSum.
 func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) *Report {
 	e.now = now
@@ -157,7 +158,8 @@ func (e *Engine) Answer(name string, peer wire.ID, request *Report, now time.Tim
 		r.copies = append(r.copies, position{item.Owner, item.Generation, item.Version})
 	}
 	for _, p := range t.orphans() {
-		// Another holder may have verified the value that a revoked keeper has taken from this node.
+		// The value of a revoked keeper is listed even if it has become a tombstone here, because another holder may
+		// have verified it.
 		if unverified := p.Author() != p.Owner && t.isRevoked(p.Owner); unverified || t.matters(p) {
 			r.orphans = append(r.orphans, idOf(p.Record))
 			r.unadopted = r.unadopted || (t.mayWrite(p.Entry.Key) && !t.pins.noRoom)
@@ -169,7 +171,7 @@ func (e *Engine) Answer(name string, peer wire.ID, request *Report, now time.Tim
 	return r
 }
 
-// Lacking returns the owners of which a report names a state that this node has not received, sorted.
+// Lacking returns, sorted, the owners for which a report names a state that this node has not received.
 func (e *Engine) Lacking(name string, r *Report) (owners []wire.ID) {
 	for _, c := range r.copies {
 		if !e.topics[name].hasAllOf(c) {
@@ -180,7 +182,8 @@ func (e *Engine) Lacking(name string, r *Report) (owners []wire.ID) {
 	return slices.Compact(owners)
 }
 
-// hasAllOf reports whether this node has had every entry of a peer's copy, or the tombstone that has ended it since.
+// hasAllOf reports whether this node has received every entry of a peer's copy, or the tombstone that has since deleted
+// it.
 func (t *topic) hasAllOf(c position) bool {
 	if d, _, held := t.state.Digest(c.Owner); held {
 		return gossipstate.Includes(&d, c.Generation, c.Version) && d.Floor <= c.Version
@@ -242,7 +245,7 @@ func (t *topic) hidesUnknown(p pin, theirs *peerView) bool {
 // peerView is a report, arranged for lookups.
 type peerView struct {
 	peer      wire.ID
-	marks     map[wire.ID][]mark // also for the copies that the peer holds
+	marks     map[wire.ID][]mark // including marks for the copies that the peer holds
 	holds     map[wire.ID]bool   // nil for an older release
 	gaps      map[wire.ID]bool
 	undecided map[writeID]bool
@@ -418,8 +421,8 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 	t.override(NotPermitted, lost)
 }
 
-// hiddenForGood reports whether p is the latest write, one keeper has ended its copy of p, and p's owner cannot sign it again.
-// That happens when a revoked author is admitted again.
+// hiddenForGood reports whether p would stay hidden permanently: it is the latest write, a keeper has replaced its copy
+// of p by a tombstone, and p's owner cannot sign it again. That happens when a revoked author is admitted again.
 func (t *topic) hiddenForGood(p pin) bool {
 	key := p.Entry.Key
 	if !p.Live() || t.state.Latest(key) != p.Record || !t.isUnwell(p.Owner) {

@@ -1,8 +1,5 @@
 package lifetime
 
-// This file decides when a change is settled: it is on this node's disk, and every holder of the topic has since been
-// alive and able to store it for settleTime. That is a guess. It saves reviews, and bounds the wait for nodes that may never act.
-
 import (
 	"cmp"
 	"maps"
@@ -13,19 +10,30 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// This file decides when a change is settled: it is on this node's disk, and every holder of the topic has since been
+// alive and able to store it for settleTime. For example:
+//
+//  1. Node A receives and stores B's overwrite of key k, while holder C is away.
+//  2. C's progress stays at a time before that change, so A keeps its overwritten value.
+//  3. C returns, and stays alive for settleTime without a restart and without reporting that it is behind.
+//  4. A assumes that C has the change. It is now settled, and A withdraws its value.
+//
+// Step 4 is an estimate, not an acknowledgement. It saves reviews, and bounds the wait for nodes that may never act.
+
 // maxSettleTime is how long a running node is given to receive and store a change. Guess: a full quota takes 54 s at
 // 10 Mbit/s.
 const maxSettleTime = time.Minute
 
-// settleTime stays well below the time after which a writer can be forgotten.
+// settleTime returns how long a running node is given to catch up. It stays well below the time after which a writer
+// can be forgotten.
 func (e *Engine) settleTime() time.Duration { return min(maxSettleTime, e.cfg.ForgetAfter/4) }
 
 // progress is how far one member is assumed to have caught up with this node.
 type progress struct {
 	generation wire.Generation
 	steady     time.Time // since when its process has been alive and not behind
-	upTo       time.Time // it has all that this node had then
-	newAfter   time.Time // it joined after this, and so has no older value that it could lose
+	upTo       time.Time // the member has everything that this node had at this time
+	newAfter   time.Time // the member joined after this time, and so has no older value that it could lose
 	heard      time.Time
 	away       bool
 	lackedRoom time.Time // when it last had no room for its orphans
@@ -42,7 +50,7 @@ type horizon struct {
 	others  bool      // the topic has another holder that is not forgotten
 }
 
-// updateHorizons examines the members, a few times per settleTime.
+// updateHorizons recomputes the members' progress and each topic's horizon, a few times per settleTime.
 func (e *Engine) updateHorizons() {
 	if e.cfg.Follower || !e.due(&e.nextProgress, e.settleTime()/4) {
 		return
@@ -107,10 +115,10 @@ func (e *Engine) lastLackedRoom(id wire.ID) time.Time {
 // mayBeAdopting reports whether the member has orphans left, or this node may not have received their copies yet.
 func (p progress) mayBeAdopting() bool { return p.upTo.Before(p.lackedRoom) }
 
-// inTouchUpTo is the least progress of a member that has been in touch all along.
+// inTouchUpTo returns the least progress that a member has if it has been in contact all along.
 func (e *Engine) inTouchUpTo() time.Time { return e.now.Add(-2 * e.settleTime()) }
 
-// lagging returns, sorted, the members that have less.
+// lagging returns, sorted, the members whose progress is before inTouchUpTo.
 func (e *Engine) lagging() []wire.ID {
 	all := slices.DeleteFunc(slices.SortedFunc(maps.Keys(e.progress), wire.ID.Compare), func(id wire.ID) bool {
 		return !e.progress[id].upTo.Before(e.inTouchUpTo())
@@ -134,7 +142,8 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	for _, id := range e.knownMembers() {
 		p := e.progress[id]
 		p.reportedAlive, p.lackedRoom = e.now.Add(-e.settleTime()), e.lastLackedRoom(id)
-		// The member that has lately listed it may have been on this node's side of a partition, and this reporter on the other.
+		// If a recent report listed the member as lagging, do not advance it: that report may have come from this
+		// node's side of a partition, and the present one from the other side.
 		if listedLately := e.now.Sub(p.steady) < e.settleTime(); !listedLately {
 			p.upTo = later(upTo, p.upTo)
 		}
@@ -147,7 +156,8 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	e.progress = next
 }
 
-// needsProgress reports whether a follower must ask for a report, so that it does not take idle members for gone.
+// needsProgress reports whether a follower must ask for a report, so that it does not mistake idle members for silent
+// ones.
 func (e *Engine) needsProgress() bool {
 	return e.cfg.Follower && !e.reader && e.now.Sub(later(e.lastReport, e.started)) > e.cfg.ForgetAfter/4
 }
@@ -178,7 +188,7 @@ func (t *topic) activeHolders() (holders []wire.ID) {
 	return holders
 }
 
-// haveHadTurn reports whether each of holders has reported since the given time, or has been in touch for settleTime
+// haveHadTurn reports whether each of holders has reported since the given time, or has been in contact for settleTime
 // without showing that it is ahead.
 func (t *topic) haveHadTurn(holders []wire.ID, since time.Time) bool {
 	return !slices.ContainsFunc(holders, func(id wire.ID) bool {
@@ -189,8 +199,8 @@ func (t *topic) haveHadTurn(holders []wire.ID, since time.Time) bool {
 	})
 }
 
-// writersHadTurn returns a function that reports whether the holders which may write a key have had time to act on it.
-// It caches its results, and so serves only one decision.
+// writersHadTurn returns a function that reports whether the holders that may write a key have had time to act on it.
+// The function caches its results, so it is valid for only one decision.
 func (t *topic) writersHadTurn() func(key string, since time.Time) bool {
 	inTouchUntil := map[string]time.Time{}
 	return func(key string, since time.Time) bool {
@@ -205,7 +215,8 @@ func (t *topic) writersHadTurn() func(key string, since time.Time) bool {
 	}
 }
 
-// ownerHadTurn reports whether the node that has given p up, and so has seen its successor, could have adopted that.
+// ownerHadTurn reports whether p's owner, which has removed p and so has seen its successor, has had time to adopt the
+// successor.
 func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
 }
@@ -230,7 +241,7 @@ func (t *topic) progressOfAll(writers []wire.ID) time.Time {
 		case id == t.cfg.Self:
 			times = append(times, t.now)
 		case t.refused[id] != nil, t.progress[id].mayBeAdopting():
-			return time.Time{} // this node has not seen what it has adopted
+			return time.Time{} // this node has not seen what the writer has adopted
 		default:
 			times = append(times, t.progress[id].upTo)
 		}

@@ -1,10 +1,5 @@
 package lifetime
 
-// This file decides when a node of a trusted network forgets a silent owner: only after it has itself run for
-// ForgetAfter without hearing it, and never while shared keys depend on the owner's copy. Nodes hold different topics
-// and run at different times, so they publish their findings as notices; otherwise they would never again agree on the
-// set of members.
-
 import (
 	"cmp"
 	"slices"
@@ -16,6 +11,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// This file decides when a node of a trusted network forgets a silent owner: only after the node has itself run for
+// ForgetAfter without hearing the owner, and never while shared keys depend on the owner's copy. For example:
+//
+//  1. Node A writes key k, B copies it, and A goes silent.
+//  2. While no node has adopted k, B keeps A's copy, and publishes a notice that it is needed.
+//  3. k is adopted, and B has run for ForgetAfter without hearing A. B publishes a release, and then forgets A.
+//  4. C, which was switched off for most of that time, reads the release and forgets A too.
+//
+// Nodes hold different topics and run at different times, so without the notices they would never again agree on the
+// set of members.
 
 const (
 	// maxForgetJitter spreads the nodes' decisions, so that most follow the first notice instead of writing their own. Guess.
@@ -37,7 +43,7 @@ type custody struct {
 	last            review
 }
 
-// record makes the next review, at once, publish releases.
+// record queues releases for publication, and makes the next review due at once.
 func (c *custody) record(releases []keeper.Notice) {
 	c.unpublished = append(c.unpublished, releases...)
 	c.unpublished = c.unpublished[max(0, len(c.unpublished)-keeper.MaxNotices):]
@@ -152,8 +158,8 @@ func (t *topic) reviewCopy(owner wire.ID, heard time.Time, claims []signedNotice
 	return true
 }
 
-// isDeadBranch reports whether another member keeps a later generation of a silent owner, which syncs have not brought
-// because it lacks writes of this node's copy. Only the owner could merge the two.
+// isDeadBranch reports whether another member keeps a later generation of a silent owner, which syncs have not
+// delivered because it lacks writes that this node's copy has. Only the owner could merge the two.
 func (t *topic) isDeadBranch(ours keeper.Notice, heard time.Time, claims []signedNotice) bool {
 	if t.now.Sub(heard) <= t.cfg.ForgetAfter || t.now.Sub(t.started) < t.settleTime() {
 		return false
@@ -163,15 +169,15 @@ func (t *topic) isDeadBranch(ours keeper.Notice, heard time.Time, claims []signe
 		switch {
 		case n.Topic != t.name:
 			return false
-		case t.cfg.Follower && n.Generation < ours.Generation: // it cannot pass on its later generation either
+		case t.cfg.Follower && n.Generation < ours.Generation: // a follower cannot pass its later generation on to the members
 			return !gossipstate.Includes(&d, n.Generation, n.Version)
 		}
 		return n.Generation > ours.Generation
 	})
 }
 
-// mustClaim reports whether this node lists a needed copy. One live member's notice is enough. Of several, the smallest
-// member keeps its own.
+// mustClaim reports whether this node must publish that a copy is needed. One live member's notice is enough. If
+// several have published one, the member with the smallest ID keeps its notice.
 func (e *Engine) mustClaim(ours keeper.Notice, certain bool, claims []signedNotice) bool {
 	published := slices.Contains(e.notices().needed[ours.Owner], signedNotice{ours, e.cfg.Self})
 	for _, n := range claims {
@@ -185,9 +191,9 @@ func (e *Engine) mustClaim(ours keeper.Notice, certain bool, claims []signedNoti
 	return certain || published
 }
 
-// forgetUnheard is the review of a follower. There may be no member to ask for beats, so it also waits for a member's
-// release, or for digests on members. A running owner signs one before its beat chain ends, and the follower
-// allows for missing one.
+// forgetUnheard forgets silent owners on a follower. A follower may have no member to ask for beats, so it also waits
+// for a member's release, or until digests on members are overdue. A running owner signs one before its beat chain
+// ends, and the follower allows for missing one.
 func (e *Engine) forgetUnheard() {
 	if !e.due(&e.custody.notBefore, e.reviewEvery()) {
 		return

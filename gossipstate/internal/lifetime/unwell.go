@@ -9,9 +9,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file keeps the members that are away, or cannot store anything, from taking the memory of the others.
+// This file keeps members that are away, or cannot store anything, from using up the memory of the others. For example:
+//
+//  1. Node A writes many keys, and is switched off.
+//  2. B overwrites or deletes most of them. Only A can withdraw its old values, so B keeps them, and a tombstone for
+//     each deleted one.
+//  3. B runs short of memory. It drops A's copy, refuses it while A is away, and adopts the keys that are still valid.
 
-// isUnwell reports whether another owner cannot withdraw its values.
+// isUnwell reports whether another owner is unable to withdraw its values: it is not alive, lacks the topic, or cannot
+// store state.
 func (t *topic) isUnwell(owner wire.ID) bool {
 	if owner == t.cfg.Self {
 		return false
@@ -19,8 +25,9 @@ func (t *topic) isUnwell(owner wire.ID) bool {
 	return t.node.Table.Status(owner) != liveness.Alive || t.node.Lacks(owner, t.name) || t.node.Peer(owner).Unstored
 }
 
-// shedCopies drops the copies of unwell owners that are mostly waste, if memory is short. Only an owner can withdraw its
-// overwritten values, and each deleted one takes a tombstone too. The holders adopt the remaining keys.
+// shedCopies drops the copies of unwell owners that consist mostly of replaced or expired values, if memory is short.
+// Only an owner can withdraw its overwritten values, and each deleted one takes a tombstone too. The holders adopt the
+// remaining keys.
 func (t *topic) shedCopies() {
 	if !t.cfg.Trusted || t == t.members || !t.node.Space(t.name).MemoryShort {
 		return
@@ -38,7 +45,7 @@ func (t *topic) shedCopies() {
 	}
 }
 
-// wasteOf returns the overwritten, deleted and expired values in the copy under d, and estimates their memory.
+// wasteOf returns the overwritten, deleted and expired values in the copy with digest d, and estimates their memory.
 func (t *topic) wasteOf(d *wire.Digest) (waste []sourced, bytes int) {
 	history := origin.HistoryOf(d)
 	for _, r := range t.sharedEntries(d.Owner) {
@@ -53,7 +60,8 @@ func (t *topic) wasteOf(d *wire.Digest) (waste []sourced, bytes int) {
 	return waste, bytes
 }
 
-// Behind returns, sorted, the members that have been out of touch since before a tombstone that has been dropped.
+// Behind returns, sorted, the members that have been out of contact for so long that they have missed a dropped
+// tombstone.
 func (e *Engine) Behind() (members []wire.ID) {
 	for id, p := range e.progress {
 		upTo := later(p.settled(), earlier(p.heard, e.started))
