@@ -33,7 +33,7 @@ type Config struct {
 	ForgetAfter time.Duration
 }
 
-// Node is how an Engine reads its node. None of the functions may call the Engine.
+// Node gives an Engine read access to its node. None of the functions may call the Engine.
 type Node struct {
 	Self   *policy.Self
 	Table  *liveness.Table

@@ -140,7 +140,7 @@ func (e *Engine) provesReturn(d *wire.Digest, b *wire.Beat) bool {
 // is not quarantined, or may still return without giving up its keys.
 func (e *Engine) ForgottenNotice(owner wire.ID, now time.Time) *wire.Forgotten {
 	f, quarantined := e.Quarantine().Get(owner)
-	noOutage := e.returned && f.Since.Equal(e.outageGraceEnd()) // some peers ran the whole time, so the grace period for outages does not apply
+	noOutage := e.returned && f.Since.Equal(e.outageGraceEnd()) // some peers kept running, so no outage grace applies
 	if !quarantined || (f.Since.After(now) && !noOutage) {
 		return nil
 	}

@@ -267,7 +267,7 @@ func (m *network) withdraw(self, key uint8) bool {
 	return true
 }
 
-// collect applies rule 2: a tombstone that hides nothing may go at any time, whoever is away.
+// collect applies rule 2: a tombstone that hides nothing may be dropped at any time, even if nodes are away.
 func (m *network) collect(self, key uint8) bool {
 	n := &m.nodes[self]
 	if p := n.pins[key]; m.writes[p.write].deletes && !m.hidesOlder(n, p.write) {
