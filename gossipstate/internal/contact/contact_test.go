@@ -131,7 +131,7 @@ func TestFirstSyncWithACutOffPeerNeedsFurtherEvidence(t *testing.T) {
 	require.Equal(t, Current, newNode(2).sync(1, CutOff), "the two are a majority")
 }
 
-func TestLossesThatAreNoPartition(t *testing.T) {
+func TestCleanOrGradualMemberLossesAreNotAPartition(t *testing.T) {
 	for name, lose := range map[string]func(n *node, i int){
 		"clean stops": func(n *node, i int) { n.set(liveness.Left, i) },
 		"refused connections": func(n *node, i int) {
@@ -160,7 +160,7 @@ func TestFloodOfNewIdentitiesCutsNoNodeOff(t *testing.T) {
 	require.Equal(t, Current, n.set(liveness.Dead, 2, 3, 4))
 }
 
-func TestSplitTopicAndRefusal(t *testing.T) {
+func TestSplitTopicIsCutOffAndRefusedNodeIsNotAdmitted(t *testing.T) {
 	n := currentNode(4)
 	n.Unreachable = map[string][]wire.ID{"shop": {{1}}}
 	require.Equal(t, Current, n.after(0))

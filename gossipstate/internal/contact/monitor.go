@@ -20,7 +20,7 @@ const (
 	maxSeenTopics = 256
 )
 
-// Node is how a Monitor reads its node.
+// Node gives a Monitor read access to its node.
 type Node struct {
 	Self       wire.ID
 	Table      *liveness.Table

@@ -19,7 +19,7 @@ func startMonitor(t *testing.T, record []byte, held ...string) *Monitor {
 	return m
 }
 
-func TestWhenADecisionIsDue(t *testing.T) {
+func TestDecisionIsDueAfterAChangeOrABeatInterval(t *testing.T) {
 	decided := time.Unix(100, 0)
 	m := startMonitor(t, nil)
 	m.Decided(&View{Now: decided, Members: make([]Member, 100)}, nil)
@@ -40,7 +40,7 @@ func TestWhenADecisionIsDue(t *testing.T) {
 	}
 }
 
-func TestTheRecordIsWrittenOnceAndOutlastsARestart(t *testing.T) {
+func TestContactRecordIsWrittenOnceAndSurvivesARestart(t *testing.T) {
 	m := startMonitor(t, nil, "main")
 	m.NoteTopics(1, func() map[string]bool { return map[string]bool{"former": true} })
 	require.ErrorIs(t, m.Save(func([]byte) error { return io.ErrShortWrite }), io.ErrShortWrite)

@@ -65,7 +65,7 @@ type Driver interface {
 	Decided(ready *lifetime.Ready, now time.Time)
 	// Transition reports a change of a member's status.
 	Transition(*liveness.Transition)
-	// AccessChanged has the peers disconnected that are no longer members. old is nil at the start.
+	// AccessChanged disconnects the peers that are no longer members. old is nil at the start.
 	AccessChanged(old *gossipstate.Access)
 	// RefusalBegan reports that the network has stopped admitting this node.
 	RefusalBegan()
@@ -77,7 +77,7 @@ type Driver interface {
 	// ResumeClock reports, during the start, how far ahead the previous process knew the wall clock to be.
 	ResumeClock(lead time.Duration)
 
-	// Publish has this node's unpublished changes on a topic sent.
+	// Publish schedules the sending of this node's unpublished changes on a topic.
 	Publish(tt *Topic)
 	// SendToSubscribers sends a pushed message to the topic's gossipsub peers that the tree does not reach.
 	SendToSubscribers(tt *Topic, owner wire.ID, m *wire.PushMessage)

@@ -102,7 +102,7 @@ func (n *node) hear(others ...*node) {
 	}
 }
 
-// miss has n take others for dead from now on.
+// miss makes n consider others dead from now on.
 func (n *node) miss(others ...*node) {
 	for _, other := range others {
 		n.gone[other] = n.net.now

@@ -23,7 +23,7 @@ func bothOrders(t *testing.T, f func(t *testing.T, w *network, writer, keeper, t
 	}
 }
 
-// outlive has n hear others, miss them for long enough, and act.
+// outlive makes n hear others, consider them dead until it may adopt their keys, and then run its keeper.
 func (n *node) outlive(others ...*node) int {
 	n.hear(others...)
 	n.miss(others...)
@@ -31,7 +31,7 @@ func (n *node) outlive(others ...*node) int {
 	return n.step()
 }
 
-func TestAChangeOfHolderShowsReadersNothing(t *testing.T) {
+func TestAdoptionIsInvisibleToReaders(t *testing.T) {
 	bothOrders(t, func(t *testing.T, w *network, writer, keeper, reader *node) {
 		expires := uint64(w.now.Add(100 * time.Hour).UnixMilli())
 		writer.commit(gossipstate.Mutation{Key: "k", Value: []byte("v"), ContentType: "text/plain", Expires: expires, Ext: []byte("x")})
@@ -124,7 +124,7 @@ func TestMembersTakeTurnsAndOneCopyIsEnough(t *testing.T) {
 	require.Empty(t, others[0].AtRisk(others[0].view()))
 }
 
-func TestOnlyTheAbsenceThatANodeHasSeenCountsUntilForgettingIsNear(t *testing.T) {
+func TestAdoptionDelayCountsOnlyObservedAbsenceUnlessForgettingIsNear(t *testing.T) {
 	start := time.Unix(1_700_000_000, 0)
 	for silent, want := range map[time.Duration]time.Duration{
 		0: time.Hour, 5 * time.Hour: time.Hour, 11*time.Hour + 30*time.Minute: 30 * time.Minute, 23 * time.Hour: 0,
@@ -133,7 +133,7 @@ func TestOnlyTheAbsenceThatANodeHasSeenCountsUntilForgettingIsNear(t *testing.T)
 	}
 }
 
-func TestWhatDoesNotFitIsAtRisk(t *testing.T) {
+func TestKeysBeyondTheKeepersLimitsAreAtRisk(t *testing.T) {
 	many := func(n, size int) (all []gossipstate.Mutation) {
 		for i := range n {
 			all = append(all, gossipstate.Mutation{Key: fmt.Sprintf("k/%04d", i), Value: make([]byte, size)})
@@ -177,7 +177,7 @@ func TestWhatDoesNotFitIsAtRisk(t *testing.T) {
 	}
 }
 
-func TestKeysOfLongerKnownOwnersGoFirst(t *testing.T) {
+func TestKeysOfLongerKnownOwnersAreAdoptedFirst(t *testing.T) {
 	w := newNetwork(t, 3)
 	newcomer, established, keeper := w.nodes[0], w.nodes[1], w.nodes[2]
 	for i := range 4 {

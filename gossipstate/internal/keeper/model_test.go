@@ -87,8 +87,8 @@ func (m *model) requireWinners(t *rapid.T) {
 	}
 }
 
-// Nodes write, delete, take each other for dead, adopt and retire, with any order of ids and of delivery. After healing, every node reads
-// what it would read had nothing been adopted and nobody been forgotten.
+// Nodes write, delete, consider each other dead, adopt and retire, with any order of IDs and of delivery. After
+// healing, every node reads what it would have read if no key had been adopted and no owner forgotten.
 func TestAdoptionNeverChangesWhichWriteWins(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{network: newNetwork(t, 5), winners: map[string]modelWrite{}}

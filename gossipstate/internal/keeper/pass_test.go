@@ -21,7 +21,7 @@ func (n *node) setMany(count int) {
 	n.commit(all...)
 }
 
-func TestAdoptionRunsInSlicesAndThenRests(t *testing.T) {
+func TestAdoptionRunsInBatchesAndThenIdles(t *testing.T) {
 	w := newNetwork(t, 2)
 	writer, keeper := w.nodes[0], w.nodes[1]
 	writer.setMany(MaxValues)

@@ -46,7 +46,7 @@ func TestAPeerThatRefusesIsAskedLessOften(t *testing.T) {
 	}
 }
 
-func TestWhichOfTwoStreamsStays(t *testing.T) {
+func TestDuplicateBeatStreamsAreResolvedByOwnerOrder(t *testing.T) {
 	for _, c := range []struct {
 		name                string
 		self                int

@@ -53,7 +53,7 @@ func TestATopicIsBusyAboveTheQuietLoad(t *testing.T) {
 	require.True(t, p.Busy(p.now))
 }
 
-func TestPushesRestOnlyWhileLinksQueueAndManyOwnersWrite(t *testing.T) {
+func TestPushesPauseOnlyWhileLinksQueueAndManyOwnersWrite(t *testing.T) {
 	p := newPaced()
 	p.others(fewWriters, 100, time.Second)
 	require.Zero(t, p.PushRest(time.Second, p.now))
@@ -84,7 +84,7 @@ func TestMessagesThatTheFirstSyncOfAnOwnerHasOvertakenAreRecent(t *testing.T) {
 	require.False(t, p.IsRecent(p.digest(1)))
 }
 
-func TestCommitsRestOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
+func TestCommitsPauseOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
 	p := newPaced()
 	for range 5000 {
 		p.now = p.now.Add(time.Millisecond)

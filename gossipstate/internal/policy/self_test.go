@@ -20,7 +20,7 @@ func TestBeatsAreDueAtWholeMultiplesOfTheIntervalByTheWallClock(t *testing.T) {
 	require.EqualValues(t, 100, s.Beat(now.Add(time.Hour)))
 }
 
-func TestAProcessMovesAboveItsDuplicateUnlessItIsTheYounger(t *testing.T) {
+func TestOnlyTheOlderDuplicateRaisesItsGeneration(t *testing.T) {
 	s := Self{Generation: 1000}
 	require.False(t, s.Writable())
 	s.Publish(time.Second)

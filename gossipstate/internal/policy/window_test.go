@@ -34,7 +34,7 @@ func TestTheWindowWidensUnderLoadAndShrinksAgain(t *testing.T) {
 	require.Equal(t, PublishEvery, p.length)
 }
 
-func TestBurstsLeaveAtOnceAndWithinTheReceiversLimit(t *testing.T) {
+func TestBurstsAreSentAtOnceWithinTheReceiversLimit(t *testing.T) {
 	var w RumorWindow
 	now, receiver := time.Unix(1_700_000_000, 0), rate.NewLimiter(RumorRate, RumorBurst)
 	for sent := 1; sent < 1000; sent++ {

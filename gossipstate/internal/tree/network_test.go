@@ -93,7 +93,7 @@ func (n *network) connect(i, j int) {
 	}
 }
 
-// publish has every member list its peers.
+// publish makes every member publish its list of peers.
 func (n *network) publish() {
 	for _, m := range n.members {
 		var list graph.List

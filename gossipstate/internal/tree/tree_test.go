@@ -211,7 +211,7 @@ func (n *network) medianDelay(writes wire.Version) time.Duration {
 	return delays[len(delays)/2]
 }
 
-func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
+func TestMaliciousMembersAtMostDoubleTheMedianDelay(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the liars answer each other without end, which takes long")
 	}

@@ -37,7 +37,7 @@ func TestAReaderIsAsCurrentAsItsSource(t *testing.T) {
 	}
 }
 
-func TestWhatAMemberAnswers(t *testing.T) {
+func TestMemberServesReadersOnlyPublishedState(t *testing.T) {
 	writer, worker, main := wire.ID{1}, wire.ID{2}, statetest.New("main")
 	statetest.Set(main, writer, "color", "red")
 	statetest.Set(main, worker, "work/job", "private")

@@ -17,7 +17,7 @@ const maxFeedEntries = 4096
 
 var errNotForReaders = errors.New("a reader may not make this request")
 
-// Member is how Answer reads the node that serves a reader.
+// Member gives Answer read access to the node that serves a reader.
 type Member struct {
 	// State returns what a reader gets under a topic's name, or nil if the topic is not served.
 	State func(topic string) *gossipstate.State

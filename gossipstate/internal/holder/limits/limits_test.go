@@ -46,7 +46,7 @@ func TestAMemberLowersTheBudgetOnlyToAMinimum(t *testing.T) {
 	}
 }
 
-func TestExpendableKeysGoInOrderAndOnlyIfThatHelps(t *testing.T) {
+func TestExpendableKeysAreDeletedInOrderAndOnlyIfThatFreesEnough(t *testing.T) {
 	n := Namespace{State: statetest.New("main"), Owner: wire.ID{1}, Expendable: []string{"~/first", "~/second"}}
 	for _, key := range []string{"~/second", "~/first", "kept"} {
 		statetest.Set(n.State, n.Owner, key, strings.Repeat("x", 1000))

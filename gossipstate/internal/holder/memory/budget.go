@@ -25,7 +25,7 @@ type Config struct {
 	Trusted     bool          // peers do not fill its memory on purpose
 }
 
-// Node is how a Budget reads its node.
+// Node gives a Budget read access to its node.
 type Node struct {
 	Self   wire.ID
 	Table  *liveness.Table
@@ -143,8 +143,8 @@ func (m *Budget) Fits(name string, d *gossipstate.Digest) bool {
 	return m.footprintAgainst(tt)+tt.State.Growth(d) <= m.Limit && !m.excludes(tt, d)
 }
 
-// excludes reports whether the copy with digest d is rejected whoever owns it, and whatever is evicted. The parts of a copy
-// that exceeds the whole budget cannot be staged, so its transfer would never end.
+// excludes reports whether the copy with digest d is rejected regardless of its owner and of any eviction. The parts of
+// a copy that exceeds the whole budget cannot be staged, so its transfer would never end.
 func (m *Budget) excludes(tt *topic, d *gossipstate.Digest) bool {
 	if tt.Name != wire.Members {
 		return gossipstate.Footprint(d) > m.Limit

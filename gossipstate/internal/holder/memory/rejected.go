@@ -134,7 +134,7 @@ func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, n
 }
 
 // isAbandoned reports whether all nodes that have c have been away for ForgetAfter. Its owner may still be a member:
-// it may have lost c with its disk, and a trusted network keeps a gone owner whose keys nobody can adopt.
+// it may have lost c with its disk, and a trusted network keeps a gone owner whose keys no node can adopt.
 func (m *Budget) isAbandoned(c *lackingCopy, now time.Time) bool {
 	if now.Sub(c.seen) <= m.ForgetAfter {
 		return false

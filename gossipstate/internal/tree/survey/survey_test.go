@@ -99,7 +99,7 @@ func (s *scene) published(member int) (graph.Peer, bool) {
 	return s.graph.List(idOf(0)).Find(idOf(member).Short())
 }
 
-func TestANodePublishesAgainOnlyForAGoodReason(t *testing.T) {
+func TestRoundTripsAreRepublishedOnlyAfterASignificantChange(t *testing.T) {
 	for name, c := range map[string]struct {
 		change    func(*scene)
 		publishes bool
