@@ -350,7 +350,7 @@ func rank(owner wire.ID, seed uint64) uint64 {
 	return mix(x ^ binary.BigEndian.Uint64(owner[8:]))
 }
 
-// mix is one step of splitmix64 from the state x.
+// mix returns the output of splitmix64 for the state x.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -98,7 +98,7 @@ func TestBeats(t *testing.T) {
 	})
 }
 
-func TestHashesPerSourceAreBounded(t *testing.T) {
+func TestHashingPerSendingPeerIsBounded(t *testing.T) {
 	w := newWorld(t)
 	a, b := newActorOf(id('a'), 1, wire.MaxStrand), newActorOf(id('b'), 1, wire.MaxStrand)
 	w.digest(a)
@@ -121,7 +121,7 @@ func TestHashesPerSourceAreBounded(t *testing.T) {
 	require.Equal(t, Fresh, w.beat(id('x'), a.chain.Beat(4096)), "no more than one chain can be saved up")
 }
 
-func TestSourcesAreBounded(t *testing.T) {
+func TestNumberOfTrackedSendersIsBounded(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
 	w.digest(a)
@@ -160,7 +160,7 @@ func namesake(name byte, a *actor) *actor {
 	return fake
 }
 
-func TestAnchorsMayShareAName(t *testing.T) {
+func TestBeatsAreMatchedDespiteAnchorNameCollisions(t *testing.T) {
 	relay := id('r')
 	t.Run("a stranger under the same name neither hides beats nor makes them expensive", func(t *testing.T) {
 		w := newWorld(t)
@@ -310,7 +310,7 @@ func TestBeatsOfAFormerChainAreNotRelayed(t *testing.T) {
 	require.Equal(t, []wire.Beat{a.chain.Beat(1)}, w.relayed(id('n')))
 }
 
-func TestTheDeadAreNotRelayed(t *testing.T) {
+func TestBeatsOfDeadMembersAreNotRelayed(t *testing.T) {
 	w := newWorld(t, trusting)
 	a := newActor('a', 1)
 	w.neighbours(a)

@@ -35,7 +35,7 @@ func crowd(b *testing.B, n int, change ...func(*Config)) (*Table, []*actor) {
 	return table, watched
 }
 
-// One Tick in which nothing happens, the usual one.
+// BenchmarkTick measures the common case, a Tick with nothing to do.
 func BenchmarkTick(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -83,7 +83,7 @@ func BenchmarkTickStale(b *testing.B) {
 	}
 }
 
-// A list of 64 that names the newest beats, and its withdrawal.
+// BenchmarkAccuses applies and then withdraws a list of 64 accusations that cite the newest beats.
 func BenchmarkAccuses(b *testing.B) {
 	table, _ := crowd(b, 1000)
 	var list []Accusation

@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const usualTimeout = 3200 * time.Millisecond // SuspicionMin and an interval
+const usualTimeout = 3200 * time.Millisecond // SuspicionMin plus one beat interval
 
 // largeTestbed returns a testbed of a, b, c and d in a network of the given size.
 func largeTestbed(t *testing.T, members int) (*world, map[byte]*actor) {
@@ -117,7 +117,7 @@ func TestSyncBacklogDelaysVerdicts(t *testing.T) {
 func TestAMissedAnchorIsAnnouncedAgain(t *testing.T) {
 	const silence = 3 * time.Second // until a is accused
 	for name, c := range map[string]struct {
-		silentBefore, beatsAfter time.Duration // the renewal
+		silentBefore, beatsAfter time.Duration // durations before and after the chain is renewed
 		again                    bool
 	}{
 		"it was accused by then":     {silence, 0, true},
@@ -161,7 +161,7 @@ func TestAnAnchorIsAnnouncedAgainForANeighbourAccusedByOthers(t *testing.T) {
 	}
 }
 
-// backFromTheDead has e, f and g declare the named members dead, and then brings them back.
+// backFromTheDead makes e, f and g declare the named members dead, and then revives those members.
 func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 	var list []Accusation
 	for _, name := range []byte(names) {
@@ -289,7 +289,7 @@ func TestFlappingNeighboursCannotDelayAVerdictForever(t *testing.T) {
 
 func TestALateQuorumRestartsTheTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
-		without time.Duration // a quorum
+		without time.Duration // how long the accusers stay short of a quorum
 		refused bool
 		dead    time.Duration
 	}{

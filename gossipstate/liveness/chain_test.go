@@ -59,7 +59,7 @@ func TestChainMatchesTheVectorInThePackageComment(t *testing.T) {
 	require.Equal(t, "57f9a3f9cae2e9d1db859ff9c0a6bdd7", hex.EncodeToString(anchor[:]))
 }
 
-// nearAnEnd draws indices of beats that lie close to the beginning or the end of one of so many strands.
+// nearAnEnd draws beat indices close to a boundary between strands, in a chain with the given number of strands.
 func nearAnEnd(strands int) *rapid.Generator[uint32] {
 	return rapid.Custom(func(t *rapid.T) uint32 {
 		return uint32(max(1, rapid.IntRange(0, strands).Draw(t, "end")*wire.MaxStrand+rapid.IntRange(-40, 40).Draw(t, "off")))
@@ -106,7 +106,7 @@ func TestVerifierAcceptsExactlyTheBeatsOfItsChain(t *testing.T) {
 	}
 }
 
-func TestABeatOfAnyStrandIsCheckedWithinTheHashesOfOne(t *testing.T) {
+func TestVerifyingABeatHashesAtMostOneStrand(t *testing.T) {
 	a := newActorOf(id('a'), 7, wire.MaxBeats)
 	rapid.Check(t, func(t *rapid.T) {
 		v := newVerifier(&a.digest)
@@ -165,7 +165,7 @@ func TestChainsLastHalfOfForgetAfterAndDoNotEndTogether(t *testing.T) {
 	}
 }
 
-func TestVerifierRefuses(t *testing.T) {
+func TestVerifierRejectsInvalidBeats(t *testing.T) {
 	a := newActorOf(id('a'), 7, 40)
 	for name, change := range map[string]func(d *wire.Digest, b *wire.Beat){
 		"a beat for another owner":      func(d *wire.Digest, _ *wire.Beat) { d.Owner = id('b') },
@@ -264,7 +264,7 @@ func TestABeatProvesTheChainOfItsDigestAndNoOther(t *testing.T) {
 	require.False(t, Proves(&a.digest, beyond))
 }
 
-func TestTheNewestBeatIsTheOneToPassOn(t *testing.T) {
+func TestNewestBeatReturnsTheHighestVerifiedBeat(t *testing.T) {
 	table := newTable(t)
 	a := newActor('a', 1)
 	_, known := table.NewestBeat(a.id())

@@ -106,7 +106,8 @@
 // Each rule names its test, and the scenarios of BenchmarkScenarios in package sim that get worse without it. "Period"
 // is the background period, and the catch-up time is the lesser of that and MaxCatchUp.
 //
-//  1. The observation clock, described above. (TestANodeThatSleptAccusesNobody; sim: sudden overload, starvation)
+//  1. The observation clock, described above. (TestSuspendedNodeAccusesNoMemberOnResume; sim: sudden overload,
+//     starvation)
 //  2. A silent member is not accused for MissedBeats expected intervals, nor below PhiSuspect. (TestNeighbours)
 //  3. Phi grows more slowly for a neighbour with irregular beats, up to 10 intervals in all. (TestPhi; sim: heavy loss)
 //  4. An indirectly monitored member is left to 3 monitors, whose number doubles each period. (TestRanks; sim: short
@@ -130,7 +131,7 @@
 //  15. An accuser with 8 premature accusations within Probation is ignored for Probation.
 //     (TestPrematureAccusersAreIgnored; sim: false accusers)
 //  16. Other suspects count in n until their own timeout, which keeps the quorum up.
-//     (TestAQuorumIsTheLiveMembersOrThree)
+//     (TestQuorumIsTheNumberOfLiveMembersUpToThree)
 //  17. After this node starts or regains two neighbours, indirectly monitored members stay suspect for the catch-up
 //     time. (TestCatchUpAfterStart, TestCatchUpAfterPartition)
 //  18. While syncs deliver many digests, suspects stay suspect for up to the catch-up time.

@@ -31,7 +31,7 @@ func id(name byte) (id wire.ID) {
 	return id
 }
 
-// newActor starts a process of the owner with that name: same name and generation, same chain.
+// newActor returns a process of the named owner. The same name and generation always give the same chain.
 func newActor(name byte, generation wire.Generation) *actor {
 	return newActorOf(id(name), generation, 1000)
 }
@@ -42,7 +42,7 @@ func newActorOf(owner wire.ID, generation wire.Generation, length uint32) *actor
 	return a
 }
 
-// anchor signs a new chain.
+// anchor starts a new chain, in a new version of the digest.
 func (a *actor) anchor(length uint32) {
 	a.digest.Version++
 	var seed [16]byte
@@ -55,7 +55,7 @@ func (a *actor) anchor(length uint32) {
 
 func (a *actor) id() wire.ID { return a.digest.Owner }
 
-// beat is its next beat.
+// beat returns the actor's next beat.
 func (a *actor) beat() wire.Beat {
 	a.next++
 	return a.chain.Beat(a.next - 1)
@@ -149,7 +149,7 @@ func (w *world) neighbours(actors ...*actor) {
 	w.seen = nil
 }
 
-// run lets d pass with a Tick every 100 ms, in which the given neighbours beat every 700 ms.
+// run advances the time by d, with a Tick every 100 ms. The given neighbours send a beat every 700 ms.
 func (w *world) run(d time.Duration, beating ...*actor) {
 	for passed := 100 * time.Millisecond; passed <= d; passed += 100 * time.Millisecond {
 		w.now = w.now.Add(100 * time.Millisecond)
@@ -163,7 +163,7 @@ func (w *world) run(d time.Duration, beating ...*actor) {
 	}
 }
 
-// member is the row of one owner.
+// member returns the table's row for owner.
 func (w *world) member(owner wire.ID) Member {
 	for _, m := range w.table.Members(w.now) {
 		if m.Owner == owner {

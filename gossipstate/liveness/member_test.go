@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestAClockIsReadFromTheQuickestBeats(t *testing.T) {
+func TestClockOffsetIsEstimatedFromTheLeastDelayedBeats(t *testing.T) {
 	begin := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	d := wire.Digest{BeatInterval: 700 * time.Millisecond}
 	beats := func(c *clock, ahead time.Duration, from, to uint32, delay func(k uint32) time.Duration) {
@@ -36,7 +36,7 @@ func TestAClockIsReadFromTheQuickestBeats(t *testing.T) {
 	require.InDelta(t, -365*24*time.Hour, c.offset, float64(100*time.Millisecond), "a clock that was set shows at once")
 }
 
-func TestTheClockOfAFormerNeighbourIsNotKnownOnceItHasANewChain(t *testing.T) {
+func TestFormerNeighboursClockOffsetIsUnknownAfterANewChain(t *testing.T) {
 	w, a := newWorld(t), newActor('a', 1)
 	a.digest.BeatT0 = uint64(w.now.UnixMilli())
 	w.neighbours(a)

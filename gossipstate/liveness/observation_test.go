@@ -24,7 +24,7 @@ func (w *world) starve() {
 	require.Equal(w.t, 3, w.table.Ill())
 }
 
-func TestGraceFollowsTheTimers(t *testing.T) {
+func TestLagAllowanceFollowsTimerLateness(t *testing.T) {
 	for name, c := range map[string]struct{ step, late, grace time.Duration }{
 		"early":          {time.Second, -time.Second, 0},
 		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
@@ -40,7 +40,7 @@ func TestGraceFollowsTheTimers(t *testing.T) {
 	}
 }
 
-func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
+func TestLagAllowanceOutlastsTheLagAtAnyTimerRate(t *testing.T) {
 	for _, step := range []time.Duration{100 * time.Millisecond, interval} {
 		w := newWorld(t)
 		w.starve()
@@ -51,7 +51,7 @@ func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
 	}
 }
 
-func TestASurgeGivesABriefGrace(t *testing.T) {
+func TestLoadSurgeGivesABriefLagAllowance(t *testing.T) {
 	w := newWorld(t)
 	w.table.Surge()
 	require.Equal(t, SurgeGrace, w.table.Grace())
@@ -95,7 +95,7 @@ func TestAStarvedNodeConfirmsLater(t *testing.T) {
 	require.Len(t, w.member(id('a')).Accusers, 2)
 }
 
-func TestAStarvedNodeJudgesLater(t *testing.T) {
+func TestStarvedNodeDeclaresDeathLater(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'], of['c'], of['d'])
 	w.starve()
@@ -106,7 +106,7 @@ func TestAStarvedNodeJudgesLater(t *testing.T) {
 	require.Equal(t, "dead", w.status(of['a']))
 }
 
-func TestAStarvedNodeBelievesAClosedPortAtOnce(t *testing.T) {
+func TestStarvedNodeActsOnAClosedPortAtOnce(t *testing.T) {
 	w, a := newWorld(t, trusting), newActor('a', 1)
 	w.neighbours(a)
 	w.starve()

@@ -10,13 +10,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// life is everything that one honest owner ever signed and revealed.
+// life holds all digests and beats that one honest owner has produced.
 type life struct {
 	digests []wire.Digest
 	beats   []wire.Beat
 }
 
-// drawLife lets an owner restart, change its state and make new chains, beating now and then.
+// drawLife draws a history in which an owner restarts, changes its state, renews its chain and sends beats.
 func drawLife(t *rapid.T, owner wire.ID) life {
 	var l life
 	a := newActorOf(owner, 1, 40)
@@ -46,7 +46,7 @@ func drawLife(t *rapid.T, owner wire.ID) life {
 	return l
 }
 
-// newest is the slow model: the largest digest, and the largest beat of its chain.
+// newest is the slow model: it returns the proof of the newest digest and the newest beat of its chain.
 func (l life) newest() (Proof, wire.Status) {
 	var d wire.Digest
 	for _, x := range l.digests {
@@ -65,7 +65,7 @@ func (l life) newest() (Proof, wire.Status) {
 
 // Digests and beats in any order, with replays, delays and ticks in between, yield the proof of the slow model, and no
 // proof ever decreases. A beat that arrived before its digest is delivered again, as in the protocol.
-func TestAnyOrderGivesTheSameProofAndNoneGoesBack(t *testing.T) {
+func TestProofOfLifeIsOrderIndependentAndMonotonic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		owners := []wire.ID{id('a'), id('b'), id('c')}
 		lives := map[wire.ID]life{}
@@ -125,7 +125,7 @@ func TestAnyOrderGivesTheSameProofAndNoneGoesBack(t *testing.T) {
 	})
 }
 
-// Up to two beats in a row may be lost, and each may be late, as long as the timeout of a suspicion is not reached.
+// Up to two beats in a row may be lost, and each may be late, as long as the suspicion timeout is not reached.
 func TestAMemberThatBeatsOnTimeNeverDies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		step := rapid.SampledFrom([]time.Duration{200, 700, 1000, 10_000}).Draw(t, "interval ms") * time.Millisecond
@@ -208,9 +208,9 @@ func TestASilentMemberIsSuspectThenDead(t *testing.T) {
 	})
 }
 
-// However often and long this node is stopped, and whether the beats of that time are lost or come afterwards, it accuses none of
-// its healthy neighbours.
-func TestSleepNeverAccuses(t *testing.T) {
+// However often and long this node is paused, and whether the beats of that time are lost or arrive afterwards, it
+// accuses none of its healthy neighbours.
+func TestLocalPausesNeverCauseAccusations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		actors := []*actor{newActorOf(id('a'), 1, wire.MaxStrand), newActorOf(id('b'), 1, wire.MaxStrand)}
@@ -219,7 +219,7 @@ func TestSleepNeverAccuses(t *testing.T) {
 			w.digest(a)
 		}
 		w.changes()
-		beats := int64(0) // that were due so far, at n x interval
+		beats := int64(0) // number of beats due so far, one at each multiple of interval
 		for range rapid.IntRange(1, 20).Draw(t, "pauses") {
 			w.now = w.now.Add(time.Duration(rapid.Int64Range(0, 5000).Draw(t, "pause ms")) * time.Millisecond)
 			lost := rapid.Bool().Draw(t, "lost")

@@ -55,7 +55,7 @@ func TestRelayQueueMatchesAFullScan(t *testing.T) {
 			var want []wire.ID
 			for _, m := range w.table.order {
 				if w.now.Sub(last[m.owner]) >= w.table.period {
-					delete(last, m.owner) // a period that grows does not undo that
+					delete(last, m.owner) // the member stays due even if the period grows later
 				}
 				if alive := m.status == Alive || m.status == Suspect; unsaid[m.owner] && alive && last[m.owner].IsZero() {
 					want = append(want, m.owner)

@@ -40,7 +40,7 @@ func TestACrashIsSeenByAll(t *testing.T) {
 				s.kill(0, resets)
 				limit := time.Second
 				switch {
-				case !resets && n < 4: // one or two can be wrong: they wait longer
+				case !resets && n < 4: // a quorum of one or two is less reliable, so the timeout is longer
 					limit = 8 * time.Second
 				case !resets:
 					limit = 6 * time.Second
@@ -61,7 +61,7 @@ func TestACrashIsSeenByAll(t *testing.T) {
 	}
 }
 
-func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
+func TestMemberPausedForFourSecondsIsNotDeclaredDead(t *testing.T) {
 	s := settled(t, 16, 6, trusting)
 	for round := range 8 {
 		frozen := []int{round, round + 8}
@@ -82,7 +82,7 @@ func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
 	require.Zero(t, s.counters().AccusersIgnored, "accusing the frozen is no lie")
 }
 
-func TestANodeThatWakesUpAccusesNobody(t *testing.T) {
+func TestResumedNodeAccusesNoMember(t *testing.T) {
 	s := settled(t, 8, 5)
 	s.freeze(3)
 	s.run(10 * time.Second)
@@ -95,12 +95,12 @@ func TestANodeThatWakesUpAccusesNobody(t *testing.T) {
 	require.Equal(t, 7, s.count(3, Alive))
 }
 
-func TestALiarThatAccusesEverybodyKillsNobody(t *testing.T) {
+func TestFalseAccuserOfAllMembersCausesNoDeath(t *testing.T) {
 	s := settled(t, 16, 6)
 	liar := s.nodes[5]
 	liar.lies = func() (list []Accusation) {
 		for _, n := range s.nodes {
-			if m := liar.table.members[n.id]; n != liar && m != nil { // with the newest beat that it knows
+			if m := liar.table.members[n.id]; n != liar && m != nil { // cite the newest beat that the false accuser knows
 				list = append(list, Accusation{Owner: n.id, Last: m.proof(), Preimage: m.verifier.preimage, Refused: true})
 			}
 		}
@@ -118,7 +118,7 @@ func TestALiarThatAccusesEverybodyKillsNobody(t *testing.T) {
 	s.only(0)
 }
 
-func TestOldBeatsBringNobodyBack(t *testing.T) {
+func TestReplayedBeatsDoNotReviveADeadMember(t *testing.T) {
 	s := settled(t, 12, 5)
 	replayer := s.nodes[4]
 	var old []wire.Beat
@@ -201,7 +201,7 @@ func TestHalfOfTheNetworkThatFailsAtOnceIsFoundDead(t *testing.T) {
 	}
 }
 
-func TestAllButOneOfASmallNetworkAreFoundDead(t *testing.T) {
+func TestLastSurvivorDeclaresAllOthersDead(t *testing.T) {
 	for n := 3; n <= 7; n++ {
 		s := settled(t, n, 3)
 		for i := 1; i < n; i++ {
@@ -265,7 +265,7 @@ func TestSybilsCannotKillAReachableMember(t *testing.T) {
 	s.only()
 }
 
-func TestLossDelaysAndKillsNobody(t *testing.T) {
+func TestPacketLossCausesNoFalseDeath(t *testing.T) {
 	s := newSwarm(t, 32, 8, 12)
 	s.loss = 0.2
 	s.run(time.Minute)
@@ -280,7 +280,7 @@ func TestLossDelaysAndKillsNobody(t *testing.T) {
 }
 
 // Every node stays within its relay budget, and still receives beats of every member.
-func TestTheRelayBudgetIsPerNodeAndReachesAll(t *testing.T) {
+func TestRelayedBeatsReachAllNodesWithinTheBudget(t *testing.T) {
 	s := newSwarm(t, 64, 8, 12)
 	s.run(40 * time.Second)
 	s.relayedBytes = 0

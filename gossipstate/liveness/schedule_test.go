@@ -23,7 +23,7 @@ func TestTimerHeapMatchesAFullScan(t *testing.T) {
 			of[name] = newActorOf(id(name), 1, 2000)
 			of[name].digest.BeatInterval = rapid.SampledFrom([]time.Duration{interval, interval, 5 * interval}).Draw(t, "interval")
 		}
-		budget := rapid.SampledFrom([]int{32, 256}).Draw(t, "budget") // 32: periods depend on the number of members
+		budget := rapid.SampledFrom([]int{32, 256}).Draw(t, "budget") // with 32, the period depends on the number of members
 		trusting := rapid.Bool().Draw(t, "trusting")
 		var both [2]*world
 		for i := range both {
@@ -35,7 +35,7 @@ func TestTimerHeapMatchesAFullScan(t *testing.T) {
 			}
 		}
 		tick := func(w *world, all bool) {
-			for range 2 { // the second one sees what the first has changed for others
+			for range 2 { // the second pass sees the effects of the first on other members
 				w.table.timersStale = w.table.timersStale || all
 				w.seen = append(w.seen, w.table.Tick(w.now)...)
 			}
@@ -108,7 +108,7 @@ func TestTimerHeapMatchesAFullScan(t *testing.T) {
 	require.Greater(t, changes, 100)
 }
 
-func TestAMemberThatBeatsIsNotDueBeforeItIsLate(t *testing.T) {
+func TestNoTimerIsDueWhileBeatsArriveOnTime(t *testing.T) {
 	a := newActor('a', 1)
 	w := newWorld(t)
 	w.digest(a)

@@ -105,7 +105,7 @@ func TestAProbeIsAnsweredByANewerBeatOrByADial(t *testing.T) {
 }
 
 // A neighbour that sends many probes gets no more answers than fit in a frame.
-func TestAStreamHoldsNoMoreThanAFrame(t *testing.T) {
+func TestStreamQueuesAtMostOneFrameOfAnswers(t *testing.T) {
 	table, s, own := talk(t)
 	b := NewChain(id('x'), 1, [16]byte{3}, 100).Beat(5)
 	for i := range 2 * wire.MaxFrameProbes {
@@ -124,7 +124,7 @@ func TestAStreamHoldsNoMoreThanAFrame(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestNeighboursSyncWhenTheyHaveDifferedForHalfABeat(t *testing.T) {
+func TestNeighboursSyncAfterFingerprintsDifferForHalfAnInterval(t *testing.T) {
 	_, s, _ := talk(t)
 	const interval = 700 * time.Millisecond
 	require.False(t, s.Compared(false, interval, epoch), "a rumor may be under way")

@@ -132,9 +132,9 @@ func (w *world) mayCount(a Accusation) bool {
 	}
 }
 
-// An accusation may prove a beat so new that this node's own accusation, which precedes it in the suspicion, is
-// withdrawn meanwhile.
-func TestAnAccusationThatRefutesTheOwnOneStandsAlone(t *testing.T) {
+// Another member's accusation may cite a beat that refutes this node's own accusation. The own one, which comes earlier
+// in the suspicion's list, is then withdrawn while the other is being added.
+func TestAccusationWithANewerBeatReplacesTheLocalOne(t *testing.T) {
 	w := newWorld(t)
 	x, z := newActor('x', 1), newActor('z', 1) // z sorts after this node, which is m
 	w.neighbours(x, z)

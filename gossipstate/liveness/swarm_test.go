@@ -12,8 +12,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// swarm is a network of many tables in virtual time: a random graph of beat streams, digests and lists spread by rumor and by
-// sync, messages delayed and lost. One seed decides everything.
+// swarm simulates many tables in virtual time, on a random graph of beat streams. Digests and accusation lists spread
+// by rumor and by sync, and messages are delayed and lost. A run is determined by its seed.
 type swarm struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -21,7 +21,7 @@ type swarm struct {
 	now   time.Time
 	queue map[time.Time][]func()
 	loss  float64
-	apart func(a, b int) bool // nil: all can reach each other
+	apart func(a, b int) bool // reports whether a and b are partitioned; may be nil
 
 	relayedBytes int
 	seen         []observation
@@ -33,7 +33,7 @@ type observation struct {
 	Transition
 }
 
-// record is what one node holds of another.
+// record is one node's copy of another node's digest and accusation list.
 type record struct {
 	digest wire.Digest
 	list   []byte
@@ -46,15 +46,15 @@ type swarmNode struct {
 	digest wire.Digest
 	chain  *Chain
 	t0     time.Time
-	table  *Table // nil: it does not run
+	table  *Table // nil while the node is down
 	state  []record
 	frozen bool
-	inbox  []func() // while frozen
+	inbox  []func() // events queued while it is frozen
 	since  time.Time
 	silent bool // its host is down too, so dials get no answer
-	// lies, if set, replaces the list that it publishes; asked every 100 ms.
+	// lies, if set, is called every 100 ms, and returns the accusation list to publish instead of the real one.
 	lies func() []Accusation
-	// hook, if set, takes part in every frame that it sends to peer.
+	// hook, if set, supplies beats for every frame that the node sends to peer.
 	hook func(peer int) []wire.Beat
 }
 
@@ -65,7 +65,7 @@ func newSwarm(t *testing.T, n, degree int, seed uint64, change ...func(*Config))
 	for i := range n {
 		s.nodes = append(s.nodes, &swarmNode{index: i, id: sha256.Sum256([]byte{byte(i), byte(i >> 8)})})
 	}
-	for i := range n { // a ring with chords: connected, about degree each
+	for i := range n { // a ring with chords, which is connected and has about the given degree
 		s.link(i, (i+1)%n)
 		for len(s.nodes[i].links) < min(degree, n-1) {
 			s.link(i, s.rng.IntN(n))
@@ -118,7 +118,7 @@ func (s *swarm) start(i int, change ...func(*Config)) {
 	}
 }
 
-// after calls f at node to when d has passed, if it runs then: a frozen one finds it when it wakes.
+// after runs f on the node to after d, if that node is still running. A frozen node runs it when it resumes.
 func (s *swarm) after(d time.Duration, to *swarmNode, f func()) {
 	at := s.now.Add(max(d.Truncate(swarmStep), swarmStep))
 	table := to.table
@@ -134,7 +134,7 @@ func (s *swarm) after(d time.Duration, to *swarmNode, f func()) {
 	})
 }
 
-// send delivers f at b, unless it is lost on the way.
+// send runs f on b after a network delay, unless the message is lost.
 func (s *swarm) send(a, b *swarmNode, f func()) {
 	delay := time.Duration(20+s.rng.IntN(80)) * time.Millisecond
 	if b.table == nil || s.loss > 0 && s.rng.Float64() < s.loss || !s.path(a, b) {
@@ -143,7 +143,7 @@ func (s *swarm) send(a, b *swarmNode, f func()) {
 	s.after(delay, b, f)
 }
 
-// ask delivers f at b over a stream: what is lost on the way is sent again.
+// ask is like send, but over a stream, which retransmits a lost message.
 func (s *swarm) ask(a, b *swarmNode, f func()) {
 	delay := time.Duration(20+s.rng.IntN(80)) * time.Millisecond
 	for s.loss > 0 && s.rng.Float64() < s.loss {
@@ -166,13 +166,13 @@ func (s *swarm) saw(n *swarmNode, all []Transition) {
 	}
 }
 
-// publish signs a new digest with the list.
+// publish signs a new digest of n with the given accusation list.
 func (s *swarm) publish(n *swarmNode, list []Accusation) {
 	n.digest.Version++
 	s.take(n, n.index, record{n.digest, MarshalAccusations(list)})
 }
 
-// take gives n a record of a node, and passes it on when it is newer.
+// take delivers the record of node of to n, which stores and forwards it if it is newer.
 func (s *swarm) take(n *swarmNode, of int, r record) {
 	if r.digest.Version == 0 || r.digest.Compare(&n.state[of].digest) <= 0 {
 		return
@@ -198,7 +198,7 @@ func (s *swarm) sync(a, b *swarmNode) {
 	}
 }
 
-// frame is one frame of a beat stream.
+// frame sends one frame on the beat stream from n to peer.
 func (s *swarm) frame(n, peer *swarmNode, own bool) {
 	var beats []wire.Beat
 	if k := uint32(s.now.Sub(n.t0) / interval); own && k > 0 {
@@ -307,7 +307,7 @@ func (s *swarm) of(id wire.ID) *swarmNode {
 	panic("no such node")
 }
 
-// run lets d pass.
+// run advances the time by d.
 func (s *swarm) run(d time.Duration) {
 	for end := s.now.Add(d); s.now.Before(end); {
 		s.now = s.now.Add(swarmStep)
@@ -348,7 +348,7 @@ func (s *swarm) thaw(i int) {
 		f()
 	}
 	for _, j := range n.links {
-		s.frame(n, s.nodes[j], true) // an overdue beat goes at once
+		s.frame(n, s.nodes[j], true) // an overdue beat is sent immediately
 	}
 }
 

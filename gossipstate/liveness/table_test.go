@@ -25,9 +25,9 @@ func TestDigests(t *testing.T) {
 	dead := func(w *world) { w.run(time.Minute) }
 	for name, c := range map[string]struct {
 		first *actor
-		then  func(*world) // between the two digests
+		then  func(*world) // runs between the two digests
 		last  *actor
-		story []string // told by last
+		story []string // the transitions that the digest of last causes
 	}{
 		"the first digest makes a member":                {nil, nil, running(1, 1), []string{"a ->alive"}},
 		"a first digest may say that its owner left":     {nil, nil, leaving(1, 1), []string{"a ->left"}},
@@ -63,7 +63,7 @@ func TestDigests(t *testing.T) {
 	}
 }
 
-func TestPhisAreThoseOfNeighboursAndOfTheAccused(t *testing.T) {
+func TestPhisListsOnlyNeighboursAndAccusedMembers(t *testing.T) {
 	w, of := testbed(t, "abc")
 	w.neighbours(of['a'])
 	w.run(2 * interval)
@@ -87,7 +87,7 @@ func TestStatusHistoryKeepsItsFirstEntry(t *testing.T) {
 	require.Equal(t, w.seen[len(w.seen)-historyLength+1:], story[1:])
 }
 
-func TestReasonsNameTheEvidence(t *testing.T) {
+func TestTransitionReasonsNameTheEvidence(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
 	reason := func() string { return w.seen[len(w.seen)-1].Reason }
@@ -150,7 +150,7 @@ func TestTheTableIsBounded(t *testing.T) {
 		d.Generation, d.Version = 1, 1
 		return d
 	}
-	for n := range MaxMembers - 1 { // and this node
+	for n := range MaxMembers - 1 { // this node is a member too
 		_, err := w.table.Digest(numbered(n), Arrival{Heard: w.now}, w.now)
 		require.NoError(t, err)
 	}
@@ -466,7 +466,7 @@ func TestIndirectlyMonitoredMembers(t *testing.T) {
 	})
 }
 
-func TestThisNodeIsNeverJudged(t *testing.T) {
+func TestLocalNodeIsNeverSuspectedOrDead(t *testing.T) {
 	w := newWorld(t)
 	self := w.self
 	w.run(time.Minute)
@@ -484,7 +484,7 @@ func TestThisNodeIsNeverJudged(t *testing.T) {
 	require.Empty(t, w.table.ForgetCandidates(w.now))
 }
 
-func TestANodeThatSleptAccusesNobody(t *testing.T) {
+func TestSuspendedNodeAccusesNoMemberOnResume(t *testing.T) {
 	for name, first := range map[string]func(w *world, a *actor){
 		"when it hears a beat first": func(w *world, a *actor) { w.beat(a.id(), a.beat()) },
 		"when it ticks first":        func(w *world, _ *actor) { w.run(100 * time.Millisecond) },
@@ -494,7 +494,7 @@ func TestANodeThatSleptAccusesNobody(t *testing.T) {
 			a, b, c := newActor('a', 1), newActor('b', 1), newActor('c', 1)
 			w.neighbours(a, b)
 			w.digest(c)
-			w.run(1400*time.Millisecond, a) // b misses two
+			w.run(1400*time.Millisecond, a) // b misses two beats
 			w.changes()
 			w.now = w.now.Add(10 * time.Second)
 			first(w, a)
@@ -514,7 +514,7 @@ func TestANodeThatSleptAccusesNobody(t *testing.T) {
 	}
 }
 
-func TestSleepIsNotTakenForJitter(t *testing.T) {
+func TestLocalPauseDoesNotCountAsArrivalJitter(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
 	w.neighbours(a)
@@ -524,7 +524,7 @@ func TestSleepIsNotTakenForJitter(t *testing.T) {
 	require.Equal(t, []string{"a alive->suspect"}, w.changes())
 }
 
-func TestAPauseTooShortForSleepAccusesNobodyEither(t *testing.T) {
+func TestPauseBelowTheThresholdCausesNoAccusation(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
 	w.neighbours(a)
@@ -534,7 +534,7 @@ func TestAPauseTooShortForSleepAccusesNobodyEither(t *testing.T) {
 	require.Zero(t, w.table.Counters().Slept)
 }
 
-func TestTimeThatGoesBackCountsAsTheLatest(t *testing.T) {
+func TestEarlierTimeIsTreatedAsTheLatestSeen(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
 	w.neighbours(a)
@@ -596,7 +596,7 @@ func TestAMemberThatOthersHaveForgottenIsForgotten(t *testing.T) {
 	require.Equal(t, []wire.ID{b.id()}, w.table.ForgetCandidates(w.now))
 }
 
-func TestANodeThatSleptForgetsNobodyForIt(t *testing.T) {
+func TestLocalPauseDoesNotCountTowardsForgetAfter(t *testing.T) {
 	w := newWorld(t)
 	a, b := newActor('a', 1), newActor('b', 1)
 	w.neighbours(a)
@@ -606,7 +606,7 @@ func TestANodeThatSleptForgetsNobodyForIt(t *testing.T) {
 	require.Empty(t, w.table.ForgetCandidates(w.now))
 }
 
-func TestStampsOfTheFutureCountAsNow(t *testing.T) {
+func TestFutureTimestampsAreClampedToNow(t *testing.T) {
 	w := newWorld(t)
 	_, err := w.table.Digest(newActor('a', 1).digest, Arrival{Heard: w.now.Add(time.Hour)}, w.now)
 	require.NoError(t, err)
@@ -616,7 +616,7 @@ func TestStampsOfTheFutureCountAsNow(t *testing.T) {
 	require.Zero(t, w.member(id('b')).Heard, "zero: never heard")
 }
 
-func TestConfigReportsEveryFault(t *testing.T) {
+func TestConfigValidationReportsEveryError(t *testing.T) {
 	cfg := DefaultConfig()
 	require.NoError(t, cfg.Validate())
 	cfg = Config{BeatInterval: time.Millisecond, PhiSuspect: math.NaN(), SuspicionMin: time.Second}

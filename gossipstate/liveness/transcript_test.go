@@ -14,9 +14,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// TestTranscripts plays the files testdata/*.txt. In them, a line at the left margin is an input and the indented lines
-// below it are all that came out, so a file reads as a story. Empty lines and comments (#) are for the reader.
-// The expected output is written by hand: nothing here rewrites a file.
+// TestTranscripts runs the scripts testdata/*.txt. An unindented line is an input, and the indented lines below it are
+// its complete expected output. Empty lines and comments (#) are ignored. The expected output is written by hand, and
+// never regenerated.
 //
 //	trusting                         Config.Trusting, before everything else
 //	digest a g1 v2 [leaving]         the digest of a; a larger generation or "anchor" brings a new chain
@@ -30,8 +30,8 @@ import (
 //	accuses b a@5 c@3! ...           the list of b: a silent since beat 5, c since beat 3 and refused; empty without any
 //	answer a by b reached|unreachable|refused   to a probe; by m: of its own dial
 //
-// Beside transitions "ask b c about a, dial it" is a probe, "accuse a@5 c@3?" the list that this node publishes, with an initial accusation
-// against c, "sign" that it has to sign a digest.
+// The output consists of transitions and these lines: "ask b c about a, dial it" is a probe, "accuse a@5 c@3?" is the
+// list that this node publishes, with an initial accusation against c, and "sign" means that it must sign a digest.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
@@ -52,7 +52,7 @@ type player struct {
 	out    strings.Builder
 }
 
-// play repeats the inputs of a transcript, with the output that they really have.
+// play runs the inputs of a transcript, and returns them with their actual output.
 func play(t *testing.T, text string) string {
 	p := &player{world: newWorld(t), actors: map[byte]*actor{}}
 	p.actors['m'], p.deaf = p.self, true
@@ -114,7 +114,7 @@ func (p *player) tell() {
 	}
 }
 
-// detail is what a transition tells beside its reason.
+// detail formats the fields of a transition other than its reason.
 func (p *player) detail(s Transition) (out string) {
 	if len(s.Accusers) > 0 {
 		out += fmt.Sprintf("; by%s within %s", names(s.Accusers), seconds(s.Timeout))
@@ -132,7 +132,7 @@ func names(ids []wire.ID) (out string) {
 	return out
 }
 
-// accuses gives the table the list of by, as "a@5!" and so on.
+// accuses passes the accusation list of by to the table. Each word is one accusation, such as "a@5!".
 func (p *player) accuses(by wire.ID, words []string) {
 	list := []Accusation{}
 	for _, word := range words {

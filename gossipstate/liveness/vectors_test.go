@@ -18,17 +18,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// beatsFile belongs to the protocol, not to this package: other implementations read it.
+// beatsFile is part of the protocol's specification, and other implementations read it.
 const beatsFile = "../testdata/beats.json"
 
-// beatVectors is the whole of beats.json. Integers of 64 bits are decimal strings, bytes are hex.
+// beatVectors is the contents of beats.json. 64-bit integers are decimal strings, and bytes are hex.
 type beatVectors struct {
 	About  []string      `json:"about"`
 	Chains []chainVector `json:"chains"`
 	Tables []tableVector `json:"tables"`
 }
 
-// chainVector is a chain from its seed, with some of its beats.
+// chainVector gives the seed of a chain, and some of its beats.
 type chainVector struct {
 	Name       string          `json:"name"`
 	What       string          `json:"what"`
@@ -48,7 +48,7 @@ type beatVector struct {
 	Preimage string `json:"preimage"`
 }
 
-// tableVector is a receiver that holds the digest of one chain's owner and then gets beats, one a second.
+// tableVector describes a receiver that holds the digest of one chain's owner, and then receives one beat a second.
 type tableVector struct {
 	Name  string      `json:"name"`
 	What  string      `json:"what"`
@@ -87,7 +87,7 @@ func (v *chainVector) chain(t *testing.T) *Chain {
 	return NewChain(wire.ID(unhex(t, v.Owner)), v.Generation, [16]byte(unhex(t, v.Seed)), v.Length)
 }
 
-// digest is one of v's owner that carries its anchor.
+// digest returns a digest of v's owner with v's anchor.
 func (v *chainVector) digest(t *testing.T) wire.Digest {
 	t.Helper()
 	return wire.Digest{
@@ -129,7 +129,7 @@ func TestBeatVectors(t *testing.T) {
 			_, err := table.Digest(chain.digest(t), Arrival{Heard: now}, now)
 			require.NoError(t, err)
 			for i, b := range v.Beats {
-				now = now.Add(time.Second) // pays for every hash again
+				now = now.Add(time.Second) // refills the hash budget
 				beat := wire.Beat{Anchor: b.Anchor, Index: b.Index, Preimage: [16]byte(unhex(t, b.Preimage))}
 				outcome, _, err := table.Beat(wire.ID(unhex(t, chain.Owner)), beat, now)
 				require.Equal(t, b.Outcome, outcomeName(t, outcome, err), "beat %d", i)
@@ -147,8 +147,8 @@ func outcomeName(t *testing.T, o Outcome, err error) string {
 	return map[Outcome]string{Fresh: "fresh", Stale: "stale", UnknownAnchor: "unknown_anchor", OverBudget: "over_budget"}[o]
 }
 
-// TestWriteBeatVectors adds the vectors that beats.json lacks, when P2PNODE_WRITE_VECTORS is set. It never changes one that is
-// there: a vector that no longer comes out the same means that the protocol has changed, and needs a new name.
+// TestWriteBeatVectors adds missing vectors to beats.json if P2PNODE_WRITE_VECTORS is set. It never changes an existing
+// one: a different result means that the protocol has changed, and the vector then needs a new name.
 func TestWriteBeatVectors(t *testing.T) {
 	if os.Getenv("P2PNODE_WRITE_VECTORS") == "" {
 		t.Skip("P2PNODE_WRITE_VECTORS is not set")
@@ -166,7 +166,7 @@ func TestWriteBeatVectors(t *testing.T) {
 	require.NoError(t, os.WriteFile(beatsFile, b.Bytes(), 0o644))
 }
 
-// withoutProse is vectors without their What, which may be improved.
+// withoutProse returns vectors without their What fields, whose wording may change.
 func withoutProse[V chainVector | tableVector](vectors []V) []V {
 	bare := append([]V{}, vectors...)
 	for i := range bare {
@@ -175,7 +175,7 @@ func withoutProse[V chainVector | tableVector](vectors []V) []V {
 	return bare
 }
 
-// makeBeatVectors makes the vectors with the slow model, not with the code that they are for.
+// makeBeatVectors computes the vectors with the slow model, independently of the code under test.
 func makeBeatVectors(t *testing.T) beatVectors {
 	t.Helper()
 	alice := "d5bf4a3fcce717b0388bcc2749ebc148ad9969b23f45ee1b605fd58778576ac4"
@@ -250,7 +250,7 @@ func makeChain(t *testing.T, name, what, owner string, generation wire.Generatio
 	return v
 }
 
-// preimage is that of beat k, which must be among v.Beats.
+// preimage returns the preimage of beat k, which must be in v.Beats.
 func (v *chainVector) preimage(k uint32) string {
 	for _, b := range v.Beats {
 		if b.Index == k {
@@ -260,7 +260,7 @@ func (v *chainVector) preimage(k uint32) string {
 	panic("no such beat in the vector")
 }
 
-// heard is beat k, with what a receiver makes of it.
+// heard returns beat k, with the outcome that is expected at the receiver.
 func (v *chainVector) heard(k uint32, outcome string) heardBeat {
 	return heardBeat{v.AnchorName, k, v.preimage(k), outcome}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Who says "refused" asks for haste. Among nodes that trust each other three liars could so kill whoever is well, until its next beat.
+// Reports of refused connections shorten the timeout. Without a local check, three false accusers in a trusted network
+// could have a healthy member declared dead until its next beat.
 func TestFastPathNeedsALocalRefusal(t *testing.T) {
 	besieged := func(t *testing.T) (*world, map[byte]*actor) {
 		w, of := testbed(t, "abcd", trusting)
@@ -79,7 +80,7 @@ func TestFastPathNeedsALocalRefusal(t *testing.T) {
 	})
 }
 
-// dialled gives the table what its own dial has shown.
+// dialled reports the result of this node's own dial to the table.
 func (w *world) dialled(name byte, answer Answer) {
 	w.seen = append(w.seen, w.table.Probed(id(name), w.table.self, answer, w.now)...)
 }

@@ -34,7 +34,7 @@ func (w *world) accuses(by *actor, list ...Accusation) {
 	w.seen = append(w.seen, w.table.Accuses(by.id(), list, w.now)...)
 }
 
-// quorumAgainst has b, c and d accuse a.
+// quorumAgainst makes b, c and d accuse a.
 func (w *world) quorumAgainst(of map[byte]*actor, refused bool) {
 	for _, by := range []byte("bcd") {
 		w.accuses(of[by], w.accusation(of['a'], refused))
@@ -59,7 +59,7 @@ func TestAccusations(t *testing.T) {
 		false1.Last.Index, false1.Preimage = 200, [16]byte{1}
 		w.accuses(of['b'], false1)
 		require.Equal(t, "alive", w.status(of['a']))
-		false1.Last.Index = 301 // beyond its chain
+		false1.Last.Index = 301 // an index beyond the end of the chain
 		w.accuses(of['c'], false1)
 		w.beat(id('d'), of['a'].chain.Beat(5))
 		false1.Last.Index = 5
@@ -115,8 +115,8 @@ func TestAccusations(t *testing.T) {
 }
 
 func TestPrematureAccusersAreIgnored(t *testing.T) {
-	// b says again and again that a's port refuses, each time after a's newest beat, and a's beat of so many intervals later refutes
-	// it.
+	// b repeatedly accuses a of refusing connections, each time citing a's newest beat. A beat of a refutes each
+	// accusation the given number of intervals later.
 	accused := func(times int, later uint32) (*world, map[byte]*actor) {
 		w, of := testbed(t, "abcd")
 		k := uint32(1)
@@ -145,7 +145,7 @@ func TestPrematureAccusersAreIgnored(t *testing.T) {
 }
 
 func TestVerdicts(t *testing.T) {
-	// quorum has b, c and d accuse a, who last beat now, and m as far as it will.
+	// quorum makes b, c and d accuse a, citing its current beat. The accusers up to refused report a refused port.
 	quorum := func(w *world, of map[byte]*actor, refused string) {
 		for _, by := range []byte("bcd") {
 			w.accuses(of[by], w.accusation(of['a'], string(by) <= refused))
@@ -153,7 +153,7 @@ func TestVerdicts(t *testing.T) {
 	}
 	t.Run("three accusers are death after the timeout, whatever becomes of their accusations then", func(t *testing.T) {
 		w, of := testbed(t, "abcd")
-		w.run(BackgroundMin) // it has caught up
+		w.run(BackgroundMin) // wait out the catch-up time
 		w.beat(id('b'), of['a'].chain.Beat(3))
 		quorum(w, of, "")
 		w.run(3100 * time.Millisecond)
@@ -187,7 +187,7 @@ func TestVerdicts(t *testing.T) {
 	})
 	t.Run("refused by some of the quorum is not enough for the fast path", func(t *testing.T) {
 		w, of := testbed(t, "abcd", trusting)
-		w.run(BackgroundMin) // it has caught up
+		w.run(BackgroundMin) // wait out the catch-up time
 		quorum(w, of, "c")
 		w.run(3100 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(of['a']))
@@ -201,7 +201,7 @@ func TestVerdicts(t *testing.T) {
 	})
 	t.Run("new members raise suspicion, and count towards death after a minute", func(t *testing.T) {
 		w, of := testbed(t, "aefghi")
-		beats := func(n int) { // all known members can be heard
+		beats := func(n int) { // keeps all known members alive for n beats
 			for range n {
 				for _, by := range []byte("efghi") {
 					w.beat(id('r'), of[by].beat())
@@ -250,7 +250,7 @@ func TestVerdicts(t *testing.T) {
 	})
 }
 
-func TestAQuorumIsTheLiveMembersOrThree(t *testing.T) {
+func TestQuorumIsTheNumberOfLiveMembersUpToThree(t *testing.T) {
 	for n, want := range []int{1, 2, 3, 3, 3} {
 		w, _ := testbed(t, "abcde"[:n+1])
 		require.Equal(t, want, w.table.quorum(w.table.members[id('a')], w.now), "%d others and m", n)
@@ -258,7 +258,7 @@ func TestAQuorumIsTheLiveMembersOrThree(t *testing.T) {
 	empty := &world{t: t, table: newTable(t), now: epoch, deaf: true}
 	empty.digest(newActor('a', 1))
 	require.Equal(t, 1, empty.table.quorum(empty.table.members[id('a')], empty.now))
-	// One liar that suspects everybody shrinks no quorum; suspicions that nobody refutes for a timeout do.
+	// One member that accuses all others does not shrink the quorum. Suspicions that stay unrefuted for a timeout do.
 	w, of := testbed(t, "abcd")
 	w.accuses(of['d'], w.accusation(of['a'], false), w.accusation(of['b'], false), w.accusation(of['c'], false))
 	require.Equal(t, 3, w.table.quorum(w.table.members[id('a')], w.now))
@@ -378,7 +378,7 @@ func TestOwnAccusations(t *testing.T) {
 		last := all[MaxAccusations]
 		require.False(t, w.table.accuse(w.table.members[last.id()], indirect, w.now))
 		require.Equal(t, uint64(1), w.table.Counters().AccusationsFull)
-		w.run(2 * time.Minute) // alone, this node makes a quorum, once the others are silent for long
+		w.run(2 * time.Minute) // once the others have long been silent, this node alone is a quorum
 		require.Equal(t, len(all), w.table.Count(Dead), "all of them are found dead in turn")
 		list, _ := w.table.Suspects()
 		require.Len(t, list, MaxAccusations)
@@ -404,7 +404,7 @@ func TestOwnAccusations(t *testing.T) {
 	})
 }
 
-func TestOneAccuserIsEnoughToSignAgainst(t *testing.T) {
+func TestOneAccusationMakesTheAccusedSignARefutation(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	require.False(t, w.table.MustSign(w.now))
 	w.accuses(of['a'], w.accusation(of['m'], false))
@@ -418,7 +418,7 @@ func TestOneAccuserIsEnoughToSignAgainst(t *testing.T) {
 	require.False(t, w.table.MustSign(w.now))
 }
 
-func TestAPauseMovesSuspicionsAndProbes(t *testing.T) {
+func TestLocalPausePostponesSuspicionAndProbeDeadlines(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'])
 	w.run(1500*time.Millisecond, of['b'])
@@ -430,11 +430,11 @@ func TestAPauseMovesSuspicionsAndProbes(t *testing.T) {
 	w.now = w.now.Add(10 * time.Second)
 	w.run(300 * time.Millisecond)
 	require.Empty(t, w.changes(), "neither is the probe over nor the suspicion")
-	w.run(500*time.Millisecond + ProbeTimeout) // nobody answers: it waits once more
+	w.run(500*time.Millisecond + ProbeTimeout) // no peer answers, so the probe is extended once
 	require.Equal(t, []string{"a alive->suspect"}, w.changes())
 }
 
-// Who is chosen to look after a member is agreed between all nodes.
+// All nodes must compute the same monitors for a member.
 func TestRanks(t *testing.T) {
 	_, of := testbed(t, "abcd")
 	m := &member{owner: id('a'), digest: of['a'].digest}
@@ -459,9 +459,9 @@ func TestRanks(t *testing.T) {
 	require.Equal(t, map[byte]int{0: 3, 1: 6, 2: 8}, chosen)
 }
 
-// Two tables that have got the same digests, newest beats and lists, in whatever order and time, show the same statuses one timeout
-// later, and Probation later where an accuser was new to one of them. What the two nodes themselves come to say is exchanged
-// as all state is.
+// Two tables that have received the same digests, newest beats and lists, in any order and at any times, show the same
+// statuses one timeout later, or Probation later if an accuser was new to one of them. The two nodes also exchange
+// their own accusations.
 func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 	suspects, dead := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -479,12 +479,12 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 			table, err := New(cfg, id(name), now)
 			require.NoError(t, err)
 			tables[i] = table
-			for _, other := range []byte("jkab") { // enough for a quorum of three at all times
+			for _, other := range []byte("jkab") { // enough members for a quorum of three at all times
 				_, err := table.Digest(actors[other].digest, Arrival{Heard: now}, now)
 				require.NoError(t, err)
 			}
 		}
-		// What is said in the end: by whom, of whom, after which beat.
+		// Draw the final state: each accused member's newest beat, and each accuser's list.
 		final := map[byte]uint32{}
 		for _, name := range accused {
 			final[name] = rapid.Uint32Range(0, 6).Draw(t, "newest beat")
@@ -507,7 +507,7 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 				now = now.Add(100 * time.Millisecond)
 				due := uint32(now.Sub(epoch)/(2*time.Second)) + 1
 				for i, table := range tables {
-					for _, name := range append([]byte("jk"), accusers...) { // they can be heard all the time
+					for _, name := range append([]byte("jk"), accusers...) { // these members stay alive throughout
 						_, _, err := table.Beat(id('r'), actors[name].chain.Beat(due), now)
 						require.NoError(t, err)
 					}
@@ -567,9 +567,9 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 	require.NotZero(t, dead)
 }
 
-// The first alarm says that a member is suspect. Only who has waited in vain counts towards its death, so that no word is under way in
-// a race with what refutes it.
-func TestInitialAccusationsDoNotKill(t *testing.T) {
+// An initial accusation only makes a member suspect. Only confirmed accusations count towards its death, so that a
+// verdict never races with a refutation that is still spreading.
+func TestInitialAccusationsDoNotCountTowardsDeath(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	w.neighbours(of['b'], of['c'], of['d'])
 	for _, by := range []byte("bcd") {
@@ -592,7 +592,7 @@ func TestInitialAccusationsDoNotKill(t *testing.T) {
 func TestTheFirstAccuserConfirmsLater(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'])
-	w.run(2200*time.Millisecond+ProbeTimeout, of['b']) // nobody answers: it waits once more
+	w.run(2200*time.Millisecond+ProbeTimeout, of['b']) // no peer answers, so the probe is extended once
 	list, changed := w.table.Suspects()
 	require.True(t, changed)
 	require.Len(t, list, 1)
@@ -607,7 +607,7 @@ func TestTheFirstAccuserConfirmsLater(t *testing.T) {
 	require.False(t, list[0].Early)
 }
 
-// The more often two give the first alarm about one member, the farther their turns lie apart.
+// The jitter window grows each time that two nodes make an initial accusation against the same member.
 func TestJitterAdaptsToPropagationDelay(t *testing.T) {
 	w, of := testbed(t, "abcd")
 	w.table.jitterWindow = jitterMin

@@ -31,7 +31,7 @@ func largeNetwork(t *testing.T, change ...func(*Config)) (*world, map[byte]*acto
 	return w, of, others
 }
 
-// accusedByOthers has a quorum accuse a, and runs until this node has sent its probe.
+// accusedByOthers makes a quorum accuse a, and runs until this node has sent its probe.
 func accusedByOthers(t *testing.T) (*world, map[byte]*actor) {
 	w, of, _ := largeNetwork(t)
 	w.quorumAgainst(of, false)
