@@ -12,12 +12,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// budget is what the design allows a difference, in bytes of cells.
+// budget is the design's limit on the bytes of cells, by the size of the difference.
 var budget = map[int]float64{10: 208, 100: 1900, 1000: 17800}
 
-// BenchmarkReconcile decodes the difference of two sets of up to 100,000 items, half of it on either side: both sides' work is
-// in the time. It reports the bytes of cells that were sent and that would have been enough, as medians over many random
-// sets, and the round trips, as their mean and as the 90th percentile.
+// BenchmarkReconcile reconciles two sets of up to 100,000 items, each of which has half of the difference. The time
+// includes the work of both sides. It reports the median bytes of cells sent and needed, over many random sets, and the
+// mean and 90th percentile of the round trips.
 func BenchmarkReconcile(b *testing.B) {
 	for _, n := range []int{1000, wire.MaxOwners, 100_000} {
 		for _, diff := range []int{1, 10, 100, 1000, 10_000} {
@@ -57,7 +57,7 @@ func benchmarkReconcile(b *testing.B, n, diff int) {
 		p := randomPair(&seeds, n, diff, false)
 		c, k := p.planned(b)
 		cells, trips, allTrips = append(cells, c), append(trips, k), allTrips+k
-		if diff <= 1000 { // one by one: it takes the square of that
+		if diff <= 1000 { // cellsNeeded adds one cell at a time, which takes quadratic time
 			needed = append(needed, p.cellsNeeded(b))
 		}
 	}
@@ -76,7 +76,7 @@ func median(values []int) float64 {
 	return float64(values[len(values)/2])
 }
 
-// BenchmarkDecode is the initiator's part alone: its own cells, the subtraction and the decoding.
+// BenchmarkDecode measures only the initiator's work: computing its cells, subtracting and decoding.
 func BenchmarkDecode(b *testing.B) {
 	for _, diff := range []int{1, 10, 100, 1000} {
 		b.Run(fmt.Sprint("diff=", diff), func(b *testing.B) {
@@ -94,7 +94,8 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-// BenchmarkSketchUpkeep is an update of one owner, which takes one item out and puts one in: with hash, table and journal.
+// BenchmarkSketchUpkeep measures an update of one owner, which replaces one item, including the hash, table and
+// journal.
 func BenchmarkSketchUpkeep(b *testing.B) {
 	for _, prefix := range []int{MinPrefix, 1024, MaxPrefix} {
 		for _, n := range []int{1000, 100_000} {
@@ -120,7 +121,7 @@ func BenchmarkSketchUpkeep(b *testing.B) {
 	}
 }
 
-// BenchmarkLink is the begin of a link, and its memory.
+// BenchmarkLink measures the time and memory to create the Sketch for a new link.
 func BenchmarkLink(b *testing.B) {
 	for _, n := range []int{1000, wire.MaxOwners, 100_000} {
 		b.Run(fmt.Sprint("items=", n), func(b *testing.B) {
@@ -138,7 +139,7 @@ func BenchmarkLink(b *testing.B) {
 	}
 }
 
-// BenchmarkFurtherCells is a block beyond the kept prefix, summed up from all items.
+// BenchmarkFurtherCells measures computing a block beyond the cached prefix, which visits all items.
 func BenchmarkFurtherCells(b *testing.B) {
 	for _, n := range []int{1000, wire.MaxOwners, 100_000} {
 		b.Run(fmt.Sprint("items=", n), func(b *testing.B) {
@@ -154,7 +155,7 @@ func BenchmarkFurtherCells(b *testing.B) {
 	}
 }
 
-// BenchmarkHashes is the list of all hashes and its comparison.
+// BenchmarkHashes measures building and comparing the list of all hashes.
 func BenchmarkHashes(b *testing.B) {
 	set := NewItems(testRand())
 	for i := range wire.MaxOwners {

@@ -50,26 +50,26 @@ func DecodeCells(b []byte) ([]Cell, error) {
 	return cells, nil
 }
 
-// add adds n items of the hash and check; n is 1 or, to take one out, 255.
+// add adds an item with the given hash and check to c if n is 1, and removes it if n is 255.
 func (c *Cell) add(hash uint64, check uint32, n uint8) {
 	c.Xor ^= hash
 	c.Check ^= check
 	c.Count += n
 }
 
-// walk is at one of the cells of an item, whose hash seeds it, and goes through them in order.
+// walk iterates in order over the cells that contain an item. The item's hash is its seed.
 type walk struct {
 	state uint64
 	cell  int64
 }
 
-// walkOf begins at cell 0, on which every item falls.
+// walkOf returns an item's check and its walk, which starts at cell 0. That cell contains every item.
 func walkOf(hash uint64) (w walk, check uint32) {
 	w.state = hash
 	return w, uint32(w.random() >> 32)
 }
 
-// checkOf is the check of an item.
+// checkOf returns the checksum of an item's hash.
 func checkOf(hash uint64) uint32 {
 	_, check := walkOf(hash)
 	return check
@@ -84,15 +84,15 @@ func (w *walk) random() uint64 {
 	return z ^ z>>31
 }
 
-// next goes to the next cell. From cell i the distance is over g in ((i+1.5) / (i+1.5+g))^2 of all cases: the
-// paper's inversion for the density 1 / (1 + i/2). Each step is exact or correctly rounded, so that every machine
-// and language comes to the same cells; a product followed by a sum, which may be fused, does not occur.
+// next advances to the item's next cell. From cell i, the step exceeds g with probability ((i+1.5) / (i+1.5+g))^2,
+// which is the paper's inverse transform for the density 1 / (1 + i/2). Each operation is exact or correctly rounded,
+// and none can become a fused multiply-add, so every machine and language computes the same cells.
 func (w *walk) next() {
-	u := float64(w.random()>>12) + 0.5 // of 2^52
+	u := float64(w.random()>>12) + 0.5 // uniform in (0, 2^52)
 	w.cell += 1 + int64((float64(w.cell)+1.5)*((1<<26)/math.Sqrt(u)-1))
 }
 
-// sum adds n items of hash to cells, which begin at cell from.
+// sum adds (n is 1) or removes (n is 255) an item in cells, whose first element is cell number from.
 func sum(cells []Cell, from int, hash uint64, n uint8) {
 	w, check := walkOf(hash)
 	for w.cell < int64(from) {

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// TestWalk compares walks with those of another implementation of the package comment, and their density with 1/(1+i/2).
+// TestWalk compares walks with an independent implementation of the package comment, and their density with 1/(1+i/2).
 func TestWalk(t *testing.T) {
 	w, check := walkOf(0x0123456789abcdef)
 	require.Equal(t, uint32(0x157a3807), check)
@@ -52,7 +52,7 @@ func TestWalk(t *testing.T) {
 	}
 }
 
-// The golden cells were made by another implementation of the package comment. They never change.
+// The golden cells come from an independent implementation of the package comment. They must never change.
 func TestGoldenCells(t *testing.T) {
 	var key Key
 	for i := range key {
@@ -105,7 +105,7 @@ func TestGoldenCells(t *testing.T) {
 	}
 }
 
-func TestEncodingsAreStrict(t *testing.T) {
+func TestDecodingRejectsMalformedCellsAndHashes(t *testing.T) {
 	for n, want := range map[int]error{
 		0: wire.ErrMalformed, 11: wire.ErrMalformed, 12: nil, 13: wire.ErrMalformed, 12 * MaxBlock: nil,
 		12*MaxBlock + 1: wire.ErrMalformed, 12 * (MaxBlock + 1): wire.ErrTooLarge,
@@ -156,8 +156,8 @@ func FuzzDecodeHashes(f *testing.F) {
 	})
 }
 
-// FuzzDecoder feeds cells that a peer made up, besides those of a set of ours. The script says which items fall on which
-// cells, so that the fuzzer gets past the checks. Whatever is decoded explains every cell.
+// FuzzDecoder decodes forged cells against those of a real set. The script places items in cells, so that the fuzzer
+// gets past the checksums. A decoded result must account for every cell.
 func FuzzDecoder(f *testing.F) {
 	f.Add(uint64(3), []byte{128, 1, 128, 2, 128, 9})
 	f.Add(uint64(0), []byte{0, 1, 1, 1, 64, 1, 3, 1, 4, 1})
@@ -206,7 +206,7 @@ func FuzzDecoder(f *testing.F) {
 	})
 }
 
-func TestTheCellsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
+func TestProtocolDocumentCellsMatchTheCode(t *testing.T) {
 	page, err := os.ReadFile("../PROTOCOL.md")
 	require.NoError(t, err)
 	cells := make([]Cell, 16)

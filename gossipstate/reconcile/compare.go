@@ -41,7 +41,7 @@ func (d *Difference) both(ours, theirs *wire.Item) {
 	}
 }
 
-// holding is the want of a side that holds has and is to get next.
+// holding returns the request of a replica that holds has and needs next.
 func holding(has, next *wire.Item) wire.Want {
 	w := wire.Want{Owner: has.Owner, Generation: has.Generation, Version: has.Version}
 	if has.Generation == next.Generation && has.Version == next.Version {

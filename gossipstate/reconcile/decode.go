@@ -10,22 +10,22 @@ import (
 // Decoder computes the symmetric difference of two sets from their cells. Create one with NewDecoder. It is not safe for concurrent use.
 // Whatever the peer sends, a Decoder accepts at most MaxCells cells and finds no more items than it has cells.
 type Decoder struct {
-	ours, theirs uint64  // items of the sets
-	cells        []Cell  // of ours less theirs, without what was found
-	blocks       int     // in which they came
+	ours, theirs uint64  // the sizes of the two sets
+	cells        []Cell  // our cells minus theirs, with the found items removed
+	blocks       int     // number of blocks received
 	found        []found // in the order found
-	pure         []int32 // cells that may hold one item alone
+	pure         []int32 // cells that may contain exactly one item
 	spread       float64 // see Estimate
 	done, lost   bool    // lost: the cells are inconsistent with any two sets
 	onlyOurs     []uint64
 	onlyTheirs   []uint64
 }
 
-// found is an item that one side alone has.
+// found is an item that only one side has.
 type found struct {
-	walk // at its first cell that is not there yet
+	walk // positioned at the item's first cell that has not been received yet
 	hash uint64
-	n    uint8 // 1 ours, 255 theirs
+	n    uint8 // 1 if only we have it, 255 if only the peer does
 }
 
 // NewDecoder starts an exchange between sets of ours and theirs items, as stated in the two hellos. The sizes affect only the choice of
@@ -65,7 +65,7 @@ func (d *Decoder) Add(ours, theirs []Cell) error {
 	return nil
 }
 
-// take takes f out of the cells from where its walk is.
+// take removes f from the received cells, starting at the position of its walk.
 func (d *Decoder) take(f *found) {
 	for check := checkOf(f.hash); f.cell < int64(len(d.cells)); f.next() {
 		d.cells[f.cell].add(f.hash, check, -f.n)
@@ -73,7 +73,7 @@ func (d *Decoder) take(f *found) {
 	}
 }
 
-// look notes cell i if one item may be alone in it.
+// look queues cell i for peeling if it may contain exactly one item.
 func (d *Decoder) look(i int) {
 	if d.isPure(i) {
 		d.pure = append(d.pure, int32(i))
@@ -85,7 +85,7 @@ func (d *Decoder) isPure(i int) bool {
 	return (c.Count == 1 || c.Count == 255) && checkOf(c.Xor) == c.Check
 }
 
-// peel takes items that are alone in a cell out of all theirs, until there is none.
+// peel repeatedly takes an item that is alone in a cell, and removes it from all its cells.
 //
 // Each item empties its cell, so the cells of two real sets yield no more items than there are cells. That bound also stops forged
 // cells, from which an item could be peeled forever.
@@ -108,7 +108,7 @@ func (d *Decoder) peel() {
 	}
 }
 
-// finish sees whether all is found: no cell holds anything, and no item came twice.
+// finish checks whether decoding is complete: all cells are empty, and no item was found twice.
 func (d *Decoder) finish() {
 	if slices.ContainsFunc(d.cells, func(c Cell) bool { return c != Cell{} }) {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// cellsOf are the first n cells of hashes.
+// cellsOf returns the first n cells of the set of hashes.
 func cellsOf(n int, hashes ...uint64) []Cell {
 	cells := make([]Cell, n)
 	for _, hash := range hashes {
@@ -29,7 +29,7 @@ func randomHashes(rng *rand.Rand, n int) []uint64 {
 	return hashes
 }
 
-// without is the slow obvious difference of two sets, sorted.
+// without returns the elements of a that are not in b, sorted.
 func without(a, b []uint64) []uint64 {
 	in := map[uint64]bool{}
 	for _, hash := range b {
@@ -45,7 +45,7 @@ func without(a, b []uint64) []uint64 {
 	return left
 }
 
-// TestDecodingFindsTheDifference compares the decoder with sets, in blocks of any size.
+// TestDecodingFindsTheDifference compares the decoder's result with the set difference, for any block sizes.
 func TestDecodingFindsTheDifference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
@@ -71,9 +71,9 @@ func TestDecodingFindsTheDifference(t *testing.T) {
 	})
 }
 
-// TestAnExchangeNeedsOnlyTheDifference runs whole exchanges, encodings included: what follows from the items that
-// differ is what follows from all.
-func TestAnExchangeNeedsOnlyTheDifference(t *testing.T) {
+// TestExchangeOfDifferencesMatchesAFullComparison runs complete exchanges, including the encodings. Comparing only the differing
+// items must give the same result as comparing all.
+func TestExchangeOfDifferencesMatchesAFullComparison(t *testing.T) {
 	asked := map[Ask]bool{}
 	rapid.Check(t, func(t *rapid.T) {
 		ours, theirs := drawSets(t)
@@ -84,7 +84,7 @@ func TestAnExchangeNeedsOnlyTheDifference(t *testing.T) {
 	require.Len(t, asked, 3, "every way was taken")
 }
 
-// drawSets draws two sets of up to 600 owners that differ little or much.
+// drawSets draws two sets of up to 600 owners, with a small or a large difference.
 func drawSets(t *rapid.T) (ours, theirs []wire.Item) {
 	n := rapid.SampledFrom([]int{1, 10, 100, 600}).Draw(t, "owners")
 	percent := rapid.SampledFrom([]int{1, 5, 50, 100}).Draw(t, "percent that differ")
@@ -92,7 +92,7 @@ func drawSets(t *rapid.T) (ours, theirs []wire.Item) {
 	for i := range n {
 		a, b := itemOf(i, 2), itemOf(i, 2)
 		if rng.IntN(100) < percent {
-			b.Version = wire.Version(rng.IntN(4)) // 2 is a fork
+			b.Version = wire.Version(rng.IntN(4)) // version 2 with a different root is a fork
 			b.Root[1] = byte(1 + rng.IntN(2))
 			if rng.IntN(2) == 0 {
 				a, b = b, a
@@ -108,9 +108,9 @@ func drawSets(t *rapid.T) (ours, theirs []wire.Item) {
 	return ours, theirs
 }
 
-// outcome is how an exchange went.
+// outcome is the result and the cost of an exchange.
 type outcome struct {
-	diff  Difference // the responder's
+	diff  Difference // as computed by the responder
 	how   Ask        // the last step
 	bytes int        // of cells and of the list of hashes
 	cells int
@@ -155,7 +155,7 @@ func exchange(t require.TestingT, ours, theirs *Sketch) outcome {
 	}
 }
 
-func TestListsFindTheDifference(t *testing.T) {
+func TestHashListsFindTheDifference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ours, theirs := drawSets(t)
 		a, b := sketchOf(ours), sketchOf(theirs)
@@ -165,7 +165,7 @@ func TestListsFindTheDifference(t *testing.T) {
 	})
 }
 
-func TestEqualSetsAreDoneAtOnce(t *testing.T) {
+func TestEqualSetsDecodeFromTheFirstCells(t *testing.T) {
 	d := NewDecoder(3, 3)
 	require.False(t, d.Done(), "nothing was compared")
 	require.NoError(t, d.Add(nil, nil))
@@ -176,7 +176,7 @@ func TestEqualSetsAreDoneAtOnce(t *testing.T) {
 	require.Empty(t, d.Theirs())
 }
 
-func TestWhatFollowsTheDifferenceIsNotLookedAt(t *testing.T) {
+func TestDecoderIgnoresCellsAfterItIsDone(t *testing.T) {
 	d := NewDecoder(3, 3)
 	for range 2 {
 		require.NoError(t, d.Add(cellsOf(1, 1, 2), cellsOf(1, 2)))
@@ -187,7 +187,8 @@ func TestWhatFollowsTheDifferenceIsNotLookedAt(t *testing.T) {
 	require.InDelta(t, 1, d.Estimate(), 0)
 }
 
-// ends feeds a decoder until it has had enough, and requires that it comes to no result and asks for the list.
+// ends feeds cells to a decoder until it gives up. It requires that the decoder has no result and asks for the list of
+// hashes.
 func ends(t *testing.T, ours, theirs []Cell) {
 	t.Helper()
 	d := NewDecoder(1000, 1000)
@@ -203,8 +204,8 @@ func ends(t *testing.T, ours, theirs []Cell) {
 	require.Empty(t, d.Theirs())
 }
 
-// crossCheck finds four hashes of which any one is the xor of the others, and likewise their checks. Who knows the key of
-// a link can make such cells up; items that fall together so by chance are one in 2^32.
+// crossCheck finds four hashes whose xor is zero, as is the xor of their checks. A peer that knows the link's key can
+// forge such cells; by chance they occur with a probability of 2^-32.
 func crossCheck(rng *rand.Rand) (hashes [4]uint64) {
 	const delta = 0x5555
 	seen := map[uint32]uint64{}
@@ -218,19 +219,19 @@ func crossCheck(rng *rand.Rand) (hashes [4]uint64) {
 	}
 }
 
-func TestCellsOfNoSetDoNotDecode(t *testing.T) {
+func TestForgedCellsDoNotDecode(t *testing.T) {
 	const n = 2000
 	rng := testRand()
 	noise := make([]Cell, n)
 	for i := range noise {
 		noise[i] = Cell{rng.Uint64() >> 8, rng.Uint32(), uint8(rng.Uint32())}
 	}
-	pure := make([]Cell, n) // an item of its own in every cell, wherever it belongs
+	pure := make([]Cell, n) // a different single item in each cell, regardless of its walk
 	for i := range pure {
 		hash := rng.Uint64() >> 8
 		pure[i] = Cell{hash, checkOf(hash), uint8(1 + 254*(i%2))}
 	}
-	again := make([]Cell, n) // one item in every cell: it comes back each time it is taken
+	again := make([]Cell, n) // the same item in every cell, so it reappears each time it is peeled
 	for i := range again {
 		again[i] = Cell{77, checkOf(77), 1}
 	}
@@ -253,7 +254,7 @@ func TestCellsOfNoSetDoNotDecode(t *testing.T) {
 		var cells []Cell
 		var d *Decoder
 		var h [4]uint64
-		for d == nil || d.Done() || len(d.found) != 1 || d.found[0].hash != h[3] { // until cell 0 is believed, unlike cell 1
+		for d == nil || d.Done() || len(d.found) != 1 || d.found[0].hash != h[3] { // retry until the decoder peels cell 0 but not cell 1
 			h = crossCheck(rng)
 			cells = cellsOf(n, h[0], h[1])
 			sum(cells, 0, h[2], 255)
@@ -269,7 +270,7 @@ func TestCellsOfNoSetDoNotDecode(t *testing.T) {
 	})
 }
 
-func TestADecoderTakesBlocksOfOneSizeUpToItsLimit(t *testing.T) {
+func TestDecoderRejectsUnequalOrOversizedBlocks(t *testing.T) {
 	d := NewDecoder(1, 1)
 	require.ErrorIs(t, d.Add(make([]Cell, 2), make([]Cell, 1)), wire.ErrMalformed)
 	require.ErrorIs(t, d.Add(make([]Cell, MaxCells+1), make([]Cell, MaxCells+1)), wire.ErrTooLarge)

@@ -18,7 +18,7 @@ func appendHash(b []byte, hash uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, hash<<8)[:len(b)+hashBytes]
 }
 
-// hashOf reads the hash that b begins with.
+// hashOf decodes the hash at the start of b.
 func hashOf(b []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(b))<<24 | uint64(binary.BigEndian.Uint32(b[3:]))&(1<<24-1)
 }

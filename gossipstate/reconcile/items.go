@@ -13,7 +13,7 @@ import (
 // its sketches are safe for concurrent use. The caller must limit its size: an item takes about 170 bytes, plus 16 per link.
 type Items struct {
 	items   []wire.Item        // by number
-	numbers map[wire.ID]uint32 // the last takes the number of one that goes, so there are no gaps
+	numbers map[wire.ID]uint32 // index in items; the last item fills the place of a removed one, so there are no gaps
 	links   []*Sketch
 	rng     *rand.Rand
 }
@@ -67,7 +67,8 @@ func (s *Items) Delete(owner wire.ID) {
 	delete(s.numbers, owner)
 }
 
-// sorted are the items of numbers, by owner and without repeats. It spoils numbers, which are cheaper to move than items.
+// sorted returns the items with the given numbers, sorted by owner and without duplicates. It reorders numbers, which
+// are cheaper to move than items.
 func (s *Items) sorted(numbers []uint32) []wire.Item {
 	slices.SortFunc(numbers, func(a, b uint32) int { return bytes.Compare(s.items[a].Owner[:], s.items[b].Owner[:]) })
 	items := make([]wire.Item, 0, len(numbers))

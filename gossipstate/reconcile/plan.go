@@ -28,17 +28,17 @@ type Step struct {
 	Cells int
 }
 
-// What the steps cost, to choose among them.
+// The costs, in bytes, by which Next chooses a step.
 const (
-	itemBytes = 84  // of an item in a frame
-	tripBytes = 512 // what a round trip is worth: guess
+	itemBytes = 84  // size of an item in a frame
+	tripBytes = 512 // the cost assigned to a round trip; guess
 )
 
 // Next returns the step that costs the fewest bytes. It is meaningful only until d is done.
 func (d *Decoder) Next() Step {
 	ours, theirs := float64(d.ours), float64(d.theirs)
 	diff := d.Estimate()
-	// The items of the difference that are ours are sent, those that are not are asked for.
+	// The differing items that we have are sent in full, and the peer's are requested by hash.
 	naming := itemBytes*min(ours, max(0, diff+ours-theirs)/2) + hashBytes*min(theirs, max(0, diff+theirs-ours)/2)
 	step, cost := Step{Ask: AskHashes}, hashBytes*theirs+naming
 	if n := d.block(diff); n > 0 && !d.lost {
@@ -53,12 +53,12 @@ func (d *Decoder) Next() Step {
 	return step
 }
 
-// block is how many cells to ask for next when diff items differ; 0 when there may be no more.
+// block returns how many cells to request next if an estimated diff items differ, or 0 if no more are allowed.
 //
-// The counts of the cells so far tell how much differs: the more cells, the better. So a block ends where the difference may
-// be found if it is one standard deviation smaller than it seems, and steps of a fourteenth follow. That comes within 5 % of
-// what is needed in 3 to 6 blocks (TestBlocksAreNearWhatIsNeeded). Beyond the kept prefix a block costs the other side a walk
-// over all its items: there it ends where the difference is found as a rule.
+// The estimate improves with the number of cells. So a block ends where decoding would succeed if the difference were
+// one standard deviation smaller, and later blocks add a fourteenth each. That comes within 5 % of the cells needed, in
+// 3 to 6 blocks (TestExchangeRequestsFewMoreCellsThanNeeded). A block beyond the cached prefix costs the peer a pass over all its
+// items, so such a block is sized to succeed in most cases.
 func (d *Decoder) block(diff float64) int {
 	sent := len(d.cells)
 	if d.blocks >= MaxBlocks {
@@ -67,9 +67,9 @@ func (d *Decoder) block(diff float64) int {
 	var n int
 	switch deviation := math.Sqrt(2 / float64(max(sent, 1))); {
 	case sent == 0:
-		n = max(FirstBlock, int(cellsFor(diff))) // the sizes differ by so much at least
+		n = max(FirstBlock, int(cellsFor(diff))) // diff is the difference of the set sizes, a lower bound
 	case cellsFor(diff*(1-deviation)) > MaxPrefix && sent < MaxPrefix/2:
-		n = MaxPrefix/2 - sent // to see better before the leap
+		n = MaxPrefix/2 - sent // improve the estimate before requesting a large block
 	case cellsFor(diff*(1-deviation)) > MaxPrefix:
 		n = int(cellsFor(diff*(1+deviation/2))) - sent
 	case d.blocks == 1 && sent == FirstBlock && cellsFor(diff*(1-deviation)) < 5*FirstBlock/2:
@@ -78,15 +78,16 @@ func (d *Decoder) block(diff float64) int {
 		n = max(int(cellsFor(diff*(1-deviation)))-sent, sent/14)
 	}
 	if d.blocks >= fineBlocks {
-		n = max(n, sent/4) // it is a rare set that takes so long
+		n = max(n, sent/4) // few sets need this many blocks, so grow faster
 	}
 	return min(max(n, leastBlock(sent)), MaxBlock, limit(d.ours, d.theirs)-sent)
 }
 
-// fineBlocks is after how many blocks they grow by a quarter, to come to an end. Guess: twice what exchanges take.
+// fineBlocks is the number of blocks after which each adds at least a quarter more cells, so that the exchange ends
+// soon. Guess: twice as many as a typical exchange needs.
 const fineBlocks = 8
 
-// cellsFor is with how many cells diff items are found about every second time: fitted, TestCellsNeeded.
+// cellsFor returns the number of cells that decodes diff items in about half of all cases. Fitted to TestCellsNeeded.
 func cellsFor(diff float64) float64 { return min(1.33*diff+1.2*math.Sqrt(diff), MaxCells) }
 
 // Estimate returns the approximate size of the symmetric difference. Before the first block, this is the difference of the set sizes.
@@ -105,14 +106,14 @@ func (d *Decoder) Estimate() float64 {
 	return max(diff, 1)
 }
 
-// observe takes the count of cell i, ours less theirs, into the estimate.
+// observe adds the count of cell i, ours minus theirs, to the estimate.
 func (d *Decoder) observe(i int, count uint8) {
 	if i == 0 {
 		return
 	}
 	p := 2 / float64(i+2)
 	mean := (float64(d.ours) - float64(d.theirs)) * p
-	near := math.Round(mean) // the count is known mod 256 only
+	near := math.Round(mean) // the count is only known mod 256
 	dev := float64(int8(count-uint8(int64(near)))) + near - mean
 	d.spread += dev * dev / (p * (1 - p))
 }

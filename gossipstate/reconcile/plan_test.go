@@ -10,10 +10,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// pair is the cells of two random sets that differ in diff items: of ours all of them, or half, beside a common part.
+// pair holds the cells of two random sets that have a common part and differ in diff items. Either all or half of those
+// are ours.
 type pair struct {
 	ours, theirs []Cell
-	a, b         uint64 // sizes
+	a, b         uint64 // the sizes of the sets
 }
 
 func randomPair(seeds *walk, common, diff int, oneSided bool) pair {
@@ -31,7 +32,7 @@ func randomPair(seeds *walk, common, diff int, oneSided bool) pair {
 	return p
 }
 
-// cellsNeeded is how many of the cells it takes to decode.
+// cellsNeeded returns the smallest number of cells that decodes the difference.
 func (p *pair) cellsNeeded(t testing.TB) int {
 	d := NewDecoder(p.a, p.b)
 	for m := range p.ours {
@@ -40,10 +41,10 @@ func (p *pair) cellsNeeded(t testing.TB) int {
 			return m + 1
 		}
 	}
-	return len(p.ours) // one in ten thousand
+	return len(p.ours) // the cells did not suffice, which happens once in ten thousand pairs
 }
 
-// planned runs the exchange and gives its cells and round trips.
+// planned runs the exchange as Next directs, and returns the number of cells and round trips.
 func (p *pair) planned(t testing.TB) (cells, trips int) {
 	d := NewDecoder(p.a, p.b)
 	for cells < len(p.ours) && !d.Done() {
@@ -57,7 +58,8 @@ func (p *pair) planned(t testing.TB) (cells, trips int) {
 	return cells, trips
 }
 
-// TestCellsNeeded holds the code to the figures of the design, whatever is common, and cellsFor to what is needed.
+// TestCellsNeeded checks that the cells needed stay within the design's budget for any common part, and that cellsFor
+// predicts them.
 func TestCellsNeeded(t *testing.T) {
 	seeds := walk{state: 1}
 	for _, c := range []struct{ diff, budget, trials int }{{10, 208, 1000}, {100, 1900, 200}, {1000, 17800, 40}} {
@@ -77,8 +79,9 @@ func TestCellsNeeded(t *testing.T) {
 	}
 }
 
-// TestBlocksAreNearWhatIsNeeded holds the plan to a few trips and little over what is needed, as means over many sets.
-func TestBlocksAreNearWhatIsNeeded(t *testing.T) {
+// TestExchangeRequestsFewMoreCellsThanNeeded checks that, on average, an exchange takes few round trips and few more cells than
+// needed.
+func TestExchangeRequestsFewMoreCellsThanNeeded(t *testing.T) {
 	seeds := walk{state: 2}
 	for _, c := range []struct {
 		diff, trials int
@@ -99,7 +102,7 @@ func TestBlocksAreNearWhatIsNeeded(t *testing.T) {
 	}
 }
 
-func TestTheFirstCellsTellTheSizeOfTheDifference(t *testing.T) {
+func TestFirstCellsEstimateTheSizeOfTheDifference(t *testing.T) {
 	seeds := walk{state: 3}
 	for _, diff := range []int{40, 1000, 20000} {
 		for _, skew := range []int{0, diff / 3} {
@@ -135,7 +138,7 @@ func TestTheFirstStepIsTheCheapest(t *testing.T) {
 		want         Step
 	}{
 		{0, 0, Step{Ask: SendItems}},
-		{0, 16384, Step{Ask: SendItems}}, // who joins has nothing to compare
+		{0, 16384, Step{Ask: SendItems}}, // a new node has no items to compare
 		{1, 16384, Step{Ask: SendItems}},
 		{5, 5, Step{Ask: SendItems}},
 		{50, 0, Step{Ask: SendItems}},
@@ -144,15 +147,15 @@ func TestTheFirstStepIsTheCheapest(t *testing.T) {
 		{100_000, 100_000, Step{Ask: AskCells, Cells: 8}},
 		{16384, 16284, Step{Ask: AskCells, Cells: 145}}, // at least 100 differ
 		{8192, 16384, Step{Ask: AskHashes}},
-		{16384, 1 << 63, Step{Ask: SendItems}}, // a lie
+		{16384, 1 << 63, Step{Ask: SendItems}}, // the peer claims an impossible size
 		{1 << 63, 1 << 63, Step{Ask: AskCells, Cells: 8}},
 	} {
 		require.Equal(t, c.want, NewDecoder(c.ours, c.theirs).Next(), "%d and %d", c.ours, c.theirs)
 	}
 }
 
-// TestLargeDifferencesGoOverToTheList finds where the list is cheaper.
-func TestLargeDifferencesGoOverToTheList(t *testing.T) {
+// TestLargeDifferenceFallsBackToTheHashList checks at which difference the list of hashes becomes cheaper than cells.
+func TestLargeDifferenceFallsBackToTheHashList(t *testing.T) {
 	seeds := walk{state: 4}
 	const n = 10_000
 	for percent, want := range map[int]Ask{5: AskCells, 20: AskCells, 80: AskHashes} {
@@ -163,11 +166,11 @@ func TestLargeDifferencesGoOverToTheList(t *testing.T) {
 	}
 }
 
-func TestAsksHaveNames(t *testing.T) {
+func TestAskString(t *testing.T) {
 	require.Equal(t, []string{"cells", "hashes", "items"}, []string{AskCells.String(), AskHashes.String(), SendItems.String()})
 }
 
-// TestItemBytes holds the cost of an item to its encoding.
+// TestItemBytes checks itemBytes against the encoded size of an item.
 func TestItemBytes(t *testing.T) {
 	items := make([]wire.Item, 1000)
 	for i := range items {

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// drawItems draws a set of items over a small space, so that two sets share owners, sorted by owner.
+// drawItems draws a set of items, sorted by owner. It uses few owners, so that two sets overlap.
 func drawItems(t *rapid.T, label string) []wire.Item {
 	byOwner := map[wire.ID]wire.Item{}
 	for range rapid.IntRange(0, 20).Draw(t, label) {
@@ -69,7 +69,7 @@ func newer(a, b *wire.Item) bool {
 	return a != nil && (b == nil || compareItems(a, b) > 0)
 }
 
-// fingerprint is the one of items by its definition.
+// fingerprint computes the fingerprint of items directly from its definition.
 func fingerprint(key Key, items []wire.Item) (sum uint64) {
 	for i := range items {
 		sum += key.hash(&items[i])
@@ -77,7 +77,7 @@ func fingerprint(key Key, items []wire.Item) (sum uint64) {
 	return sum
 }
 
-// linked is a sketch of items under key.
+// linked returns a Sketch of items under key.
 func linked(key Key, items []wire.Item) *Sketch { return itemsOf(items).Link(key, MinPrefix) }
 
 func TestFingerprintsDifferForDifferentSetsAndKeys(t *testing.T) {

@@ -16,8 +16,8 @@ const (
 	MaxPrefix = 2048
 )
 
-// journalSize is how many changes an exchange outlives: 128 updates of owners between its begin and its last block.
-// Guess: at a trip of 50 ms, 1,000 updates a second with some to spare.
+// journalSize is how many changes of the set an exchange tolerates: 128 updates of owners between its start and its
+// last block. Guess: enough for 1,000 updates a second at a round trip of 50 ms.
 const journalSize = 256
 
 // ErrChanged means that the set has changed too much since the View was taken. The exchange can continue with the list of hashes.
@@ -29,8 +29,8 @@ type Sketch struct {
 	key     Key
 	sum     uint64
 	cells   []Cell
-	hashes  []uint64 // by number
-	table   table    // of hashes
+	hashes  []uint64 // indexed by item number
+	table   table    // finds item numbers by hash
 	journal [journalSize]change
 	changes uint64 // made so far; the newest is in journal[(changes-1) % journalSize]
 
@@ -61,7 +61,7 @@ func (k *Sketch) refresh() {
 
 type change struct {
 	hash uint64
-	n    uint8 // 1 put in, 255 taken out
+	n    uint8 // 1 if added, 255 if removed
 }
 
 // Fingerprint returns a value that is equal for equal sets under the same key. Different sets collide with probability 2^-64.
@@ -73,7 +73,7 @@ func (k *Sketch) Fingerprint() uint64 {
 // Len returns the number of items.
 func (k *Sketch) Len() int { return len(k.hashes) }
 
-// add puts in the item of number, whose place in hashes is the last or free.
+// add adds the item with the given number, which must be a free index of hashes or its length.
 func (k *Sketch) add(number uint32) {
 	hash := k.key.hash(&k.items.items[number])
 	if int(number) == len(k.hashes) {
@@ -99,7 +99,7 @@ func (k *Sketch) change(hash uint64, n uint8) {
 	k.changes++
 }
 
-// renumberLast gives the item of the last number the free number to, which may be the last itself.
+// renumberLast moves the last item to the free number to. If to is the last number, it only removes that number.
 func (k *Sketch) renumberLast(to uint32) {
 	last := uint32(len(k.hashes) - 1)
 	if to != last {
@@ -117,7 +117,7 @@ func (k *Sketch) shrink() {
 	}
 }
 
-// block is cells from..from+n-1. Beyond the kept prefix it costs a walk over from+n cells for every item.
+// block returns cells from..from+n-1. Beyond the cached prefix, that costs a walk over from+n cells for every item.
 func (k *Sketch) block(from, n int) []Cell {
 	k.refresh()
 	cells := make([]Cell, n)
@@ -139,7 +139,7 @@ func (k *Sketch) Hash(item *wire.Item) uint64 { return k.key.hash(item) }
 // Items returns the items with the given hashes, sorted by owner and without duplicates. Hashes that are not in the set are skipped.
 func (k *Sketch) Items(hashes []uint64) []wire.Item { return k.items.sorted(k.numbers(hashes)) }
 
-// numbers are those of the items of hashes that are held.
+// numbers returns the numbers of the items with the given hashes. It skips unknown hashes.
 func (k *Sketch) numbers(hashes []uint64) []uint32 {
 	k.refresh()
 	numbers := make([]uint32, 0, min(len(hashes), len(k.hashes)))
@@ -166,7 +166,7 @@ func (k *Sketch) Compare(theirs []wire.Item, hashes []uint64) Difference {
 // View yields, block by block, the cells of a sketch as they were when an exchange began.
 type View struct {
 	sketch  *Sketch
-	changes uint64 // of the sketch, at that time
+	changes uint64 // Sketch.changes when the View was taken
 	sent    int
 	blocks  int
 	limit   int
@@ -179,13 +179,13 @@ func (k *Sketch) View(ours, theirs uint64) *View {
 	return &View{sketch: k, changes: k.changes, limit: limit(ours, theirs)}
 }
 
-// limit is how many cells an exchange may take. With so many, the list of the larger set is cheaper by far.
+// limit returns the most cells that an exchange may use. At that point, the larger set's list of hashes is far cheaper.
 func limit(ours, theirs uint64) int {
 	return int(min(max(2*min(max(ours, theirs), MaxCells), FirstBlock), MaxCells))
 }
 
-// leastBlock is how many cells must follow sent ones: large blocks beyond what is kept of a large set, since one costs a walk
-// over all items.
+// leastBlock returns the minimum size of the block that follows sent cells. Blocks beyond the cached prefix must be
+// large, because each costs a pass over all items.
 func leastBlock(sent int) int {
 	if sent < MaxPrefix {
 		return FirstBlock / 2

@@ -17,7 +17,7 @@ var testKey = LinkKey(wire.ID{1}, wire.Salt{2}, wire.ID{3}, wire.Salt{4})
 
 func testRand() *rand.Rand { return rand.New(rand.NewPCG(1, 2)) }
 
-// itemOf is the item of the n-th owner at a version.
+// itemOf returns the item of the n-th owner at version v.
 func itemOf(n int, v wire.Version) wire.Item {
 	it := wire.Item{Generation: 1, Version: v, Root: wire.Root{byte(v)}}
 	binary.BigEndian.PutUint64(it.Owner[:], uint64(n))
@@ -32,7 +32,7 @@ func itemsOf(items []wire.Item) *Items {
 	return s
 }
 
-// sketchOf is the sketch of items made anew.
+// sketchOf builds a new Sketch of items.
 func sketchOf(items []wire.Item) *Sketch { return itemsOf(items).Link(testKey, MinPrefix) }
 
 // drawChanges changes set and its model at random.
@@ -52,7 +52,7 @@ func drawChanges(t *rapid.T, set *Items, model map[wire.ID]wire.Item, most int) 
 	}
 }
 
-func TestSketchesKeptUpToDateEqualThoseMadeAnew(t *testing.T) {
+func TestIncrementalSketchEqualsARebuiltOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		set, model := NewItems(testRand()), map[wire.ID]wire.Item{}
 		early := set.Link(testKey, MaxPrefix)
@@ -74,7 +74,7 @@ func TestSketchesKeptUpToDateEqualThoseMadeAnew(t *testing.T) {
 	})
 }
 
-func TestCellsAreThoseOfTheSetWhenTheExchangeBegan(t *testing.T) {
+func TestViewIgnoresChangesAfterTheExchangeBegan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		set, model := NewItems(testRand()), map[wire.ID]wire.Item{}
 		k := set.Link(testKey, MinPrefix)
@@ -113,7 +113,7 @@ func TestAnExchangeEndsWhenTheSetChangesTooMuch(t *testing.T) {
 	require.ErrorIs(t, err, ErrChanged)
 }
 
-func TestBlocksAreFewAndBounded(t *testing.T) {
+func TestViewLimitsTheNumberAndSizeOfBlocks(t *testing.T) {
 	view := sketchOf(nil).View(2000, 10)
 	sent := 0
 	for _, step := range []struct {
@@ -149,8 +149,8 @@ func TestBlocksAreFewAndBounded(t *testing.T) {
 	require.Equal(t, FirstBlock, limit(0, 0))
 }
 
-// TestTableFindsWhatIsInIt compares the table with a map, with hashes that share places and equal ones.
-func TestTableFindsWhatIsInIt(t *testing.T) {
+// TestHashTableMatchesAMap compares the table with a map, using colliding and duplicate hashes.
+func TestHashTableMatchesAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tab := table{seed: rapid.Uint64().Draw(t, "seed")}
 		list := make([]uint64, 64)
@@ -179,14 +179,14 @@ func TestTableFindsWhatIsInIt(t *testing.T) {
 	})
 }
 
-func TestHashesThatAreNotHeldAreLeftOut(t *testing.T) {
+func TestItemsSkipsUnknownHashes(t *testing.T) {
 	k := sketchOf([]wire.Item{itemOf(2, 1), itemOf(1, 1)})
 	asked := append(k.Hashes(), k.Hashes()...)
 	require.Equal(t, []wire.Item{itemOf(1, 1), itemOf(2, 1)}, k.Items(append(asked, 7, 8)))
 	require.Empty(t, sketchOf(nil).Items(asked))
 }
 
-func TestSeedsDecideNothing(t *testing.T) {
+func TestResultsDoNotDependOnTheTableSeed(t *testing.T) {
 	a, b := NewItems(rand.New(rand.NewPCG(1, 1))), NewItems(rand.New(rand.NewPCG(2, 2)))
 	for n := range 100 {
 		a.Put(itemOf(n, 1))

@@ -1,14 +1,14 @@
 package reconcile
 
-// table finds the numbers under which hashes stand in a list: open addressing with linear probing, at most three
-// quarters full, 4 bytes a slot. Equal hashes may stand in it. The list is given with every call.
+// table maps hashes to their indexes (numbers) in a list, which is passed to every call and may have duplicates. It
+// uses open addressing with linear probing, 4 bytes a slot, and is at most three quarters full.
 type table struct {
-	slots []uint32 // number + 1; 0 is free. As many as a power of two
+	slots []uint32 // number + 1, or 0 if free; the length is a power of two
 	used  int
 	seed  uint64 // hides slot positions from peers, which know the hashes and could force collisions
 }
 
-// home is where the probing for hash begins.
+// home returns the slot at which probing for hash begins.
 func (t *table) home(hash uint64) int {
 	w := walk{state: hash ^ t.seed}
 	return int(w.random() & uint64(len(t.slots)-1))
@@ -16,7 +16,7 @@ func (t *table) home(hash uint64) int {
 
 func (t *table) after(slot int) int { return (slot + 1) & (len(t.slots) - 1) }
 
-// insert adds number, where list has its hash.
+// insert adds number, whose hash is list[number].
 func (t *table) insert(list []uint64, number uint32) {
 	if 4*(t.used+1) > 3*len(t.slots) {
 		t.grow(list)
@@ -43,7 +43,7 @@ func (t *table) place(list []uint64, v uint32) {
 	t.slots[i] = v
 }
 
-// find is a number of hash.
+// find returns an index of hash in list.
 func (t *table) find(list []uint64, hash uint64) (number uint32, ok bool) {
 	if t.used == 0 {
 		return 0, false
@@ -56,7 +56,7 @@ func (t *table) find(list []uint64, hash uint64) (number uint32, ok bool) {
 	return 0, false
 }
 
-// slotOf is where number stands. It must be in the table.
+// slotOf returns the slot that holds number, which must be in the table.
 func (t *table) slotOf(list []uint64, number uint32) int {
 	i := t.home(list[number])
 	for t.slots[i] != number+1 {
@@ -68,11 +68,11 @@ func (t *table) slotOf(list []uint64, number uint32) int {
 	return i
 }
 
-// remove takes number out and moves what follows up, so that no probing ends early.
+// remove deletes number, and shifts later slots back so that no probe sequence ends early.
 func (t *table) remove(list []uint64, number uint32) {
 	free := t.slotOf(list, number)
 	for i := t.after(free); t.slots[i] != 0; i = t.after(i) {
-		// What stands at i may move to free unless its home lies cyclically behind free, up to i.
+		// Slot i may move to free unless its home is in the cyclic range (free, i].
 		fromHome := (i - t.home(list[t.slots[i]-1])) & (len(t.slots) - 1)
 		if fromHome >= (i-free)&(len(t.slots)-1) {
 			t.slots[free] = t.slots[i]
@@ -83,7 +83,7 @@ func (t *table) remove(list []uint64, number uint32) {
 	t.used--
 }
 
-// renumber gives what stands as number another one, of equal hash in list.
+// renumber replaces number by to. Both must have the same hash in list.
 func (t *table) renumber(list []uint64, number, to uint32) {
 	t.slots[t.slotOf(list, number)] = to + 1
 }
