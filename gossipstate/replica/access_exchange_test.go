@@ -122,7 +122,7 @@ func TestOnlyListsOfAuthoritiesAreTakenFromANonMember(t *testing.T) {
 	})
 }
 
-func TestProgressExtendsOnlyTheExchangeWithAMember(t *testing.T) {
+func TestProgressExtendsTheListExchangeTimeoutOnlyForMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(1)

@@ -71,7 +71,7 @@ func (n *node) revoke(t *testing.T, other *node) {
 	require.True(t, changed)
 }
 
-// ready waits until the node has published itself.
+// awaitReady waits until the node has published its first digest.
 func (n *node) awaitReady(t *testing.T) {
 	t.Helper()
 	within(t, 10*time.Second, "the node is ready", func() bool {
@@ -84,7 +84,7 @@ func (n *node) awaitReady(t *testing.T) {
 	})
 }
 
-// admitted starts an authority and others that it has granted, all connected to it.
+// admitted starts an authority and the given number of granted members, all connected to the authority.
 func (c *cluster) admitted(others int) (authority *node, members []*node) {
 	c.t.Helper()
 	key := newKey(c.t)
@@ -114,7 +114,7 @@ func TestAGrantWaitsUntilTheAuthorityHasPublishedItself(t *testing.T) {
 	})
 }
 
-func TestOnlyWhomAnAuthorityGrantsTakesPart(t *testing.T) {
+func TestOnlyGrantedNodesCanJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(2)
@@ -177,7 +177,7 @@ func TestARevokedNodeIsCutOffAndComesBackWithANewGrant(t *testing.T) {
 	})
 }
 
-func TestWhoIsBackBeforeItsEndWasNoticedIsTurnedAway(t *testing.T) {
+func TestRevokedNodeThatReconnectsBeforeItsDisconnectIsNoticedIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(3)
@@ -263,7 +263,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 }
 
 // P2PNODE_TEST_AWAY sets how long one node is partitioned: 23h takes half a minute. After a day it would forget the owner anyway.
-func TestForgettingReachesAllAndLasts(t *testing.T) {
+func TestForgettingAMemberAppliesOnAllNodesAndPersists(t *testing.T) {
 	apart, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_AWAY"), "10m"))
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {

@@ -33,7 +33,7 @@ func (n *node) owners(t *testing.T) (count int) {
 	return count
 }
 
-func TestANodeTakesInAllOwnersAtItsStartAndLaterOneAfterTheOther(t *testing.T) {
+func TestNewOwnersAreAdmittedAtOnceAtStartAndRateLimitedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flood = policy.ArrivalBurst + 50
 		c := newCluster(t)
@@ -58,7 +58,7 @@ func TestANodeTakesInAllOwnersAtItsStartAndLaterOneAfterTheOther(t *testing.T) {
 	})
 }
 
-func TestOwnersThatComeInTurnAreFetchedLater(t *testing.T) {
+func TestRateLimitedOwnersAreFetchedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(withoutRumors()), c.start(withoutRumors())

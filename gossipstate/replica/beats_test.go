@@ -17,15 +17,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestADifferenceThatNoRumorToldIsRepairedWithinAFewBeats(t *testing.T) {
+func TestMissedRumorIsRepairedWithinAFewBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		quiet := withConfig(func(cfg *Config) { cfg.AntiEntropy = 10 * time.Minute }) // no backstop
+		quiet := withConfig(func(cfg *Config) { cfg.AntiEntropy = 10 * time.Minute }) // effectively disables the periodic sync
 		a, b := c.start(withoutRumors(), quiet), c.start(withoutRumors(), quiet)
 		c.connect(b, a)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		for i := range 5 {
-			for _, n := range c.nodes { // as syncs that found nothing leave it
+			for _, n := range c.nodes { // set the state that results from syncs which found no difference
 				n.inLoop(t, func(tb *loop) {
 					for _, l := range tb.links {
 						l.SyncBackoff = 10 * time.Minute
@@ -39,14 +39,14 @@ func TestADifferenceThatNoRumorToldIsRepairedWithinAFewBeats(t *testing.T) {
 	})
 }
 
-func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
+func TestPeriodicSyncIsSkippedWhileFingerprintsMatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		three := withConfig(func(cfg *Config) { cfg.Neighbours = 3 })
 		confirmed, lonely, other := c.start(three), c.start(), c.start()
 		further := c.start(three, withConfig(func(cfg *Config) { cfg.Topics = []string{"main", "further"} }))
 		c.line(confirmed, lonely, further, confirmed, other, further)
-		time.Sleep(30 * time.Second) // the syncs of new connections
+		time.Sleep(30 * time.Second) // let the syncs of the new connections finish
 		before := map[*node]uint64{}
 		for _, n := range c.nodes {
 			before[n] = n.count(CountSync, "equal")
@@ -62,7 +62,7 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 	})
 }
 
-// renewIn replaces the node's beat chain by one that has so many beats until it must be renewed.
+// renewIn replaces the node's beat chain by one that must be renewed after the given number of beats.
 func (n *node) renewIn(t *testing.T, beats uint32) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
@@ -82,7 +82,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 		require.NoError(t, a.Describe(t.Context(), Description{}))
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		require.NoError(t, st.Close())
-		time.Sleep(2 * time.Minute) // the tombstone need not be kept any more, but cannot be dropped
+		time.Sleep(2 * time.Minute) // the tombstone expires, but cannot be dropped without a store
 		a.inLoop(t, func(tb *loop) { require.Len(t, tb.view.Members().State.Tombstones(a.self), 1) })
 		a.renewIn(t, 20)
 		within(t, 5*time.Second, "all know the short chain", func() bool { return c.equal(c.nodes...) })
@@ -103,7 +103,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 	})
 }
 
-func TestANeighbourThatIsKilledDiesAndOneWhoseStreamBreaksDoesNot(t *testing.T) {
+func TestKilledNeighbourIsDeclaredDeadButABrokenStreamIsTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, d := c.start(), c.start(), c.start()
@@ -128,8 +128,8 @@ func TestANeighbourThatIsKilledDiesAndOneWhoseStreamBreaksDoesNot(t *testing.T) 
 	})
 }
 
-// On QUIC nothing tells that a process was killed, but its TCP port refuses.
-func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
+// QUIC does not signal that a process was killed, but the process's TCP port refuses connections.
+func TestTCPProbeDetectsAKilledNeighbourWithAnOpenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := c.start(withConfig(func(cfg *Config) { cfg.Liveness.Trusting = true }))
@@ -156,7 +156,7 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 	})
 }
 
-// hello opens a beat stream by the rules.
+// hello opens a beat stream with a valid first frame.
 func (p *rawPeer) hello(n *node) *rawStream {
 	s := p.beats(n)
 	s.beat(&wire.BeatFrame{
@@ -165,8 +165,8 @@ func (p *rawPeer) hello(n *node) *rawStream {
 	return s
 }
 
-// A sync must not change the key under which beats are compared.
-func TestANodeSaysTheSameSaltToAPeerOnAllStreams(t *testing.T) {
+// A sync must not change the link key under which the fingerprints in beat frames are compared.
+func TestNodeSendsAPeerTheSameSaltOnAllStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -189,7 +189,7 @@ func TestForgedBeatsOfOthersDoNotEndTheStreamOfANeighbour(t *testing.T) {
 		anchor := s.before["members"+s.ally.self.String()].BeatAnchor
 		proof := s.heardOf(t, s.ally)
 		forged := 0
-		for k := uint32(1); forged < 1000; k++ { // 1000, beside its own good ones
+		for k := uint32(1); forged < 1000; k++ { // send 1000 forged beats along with the peer's own valid ones
 			f := &wire.BeatFrame{Beats: []wire.Beat{s.p.chain.Beat(k)}}
 			for range 200 {
 				f.Beats = append(f.Beats, wire.Beat{Anchor: anchor.Name(), Index: 100 + uint32(forged), Preimage: [16]byte{1}})
@@ -210,7 +210,7 @@ func TestForgedBeatsOfOthersDoNotEndTheStreamOfANeighbour(t *testing.T) {
 	})
 }
 
-// heardOf is the index of the newest beat that the besieged node knows of another.
+// heardOf returns the index of the newest beat of the node of that the attacked node knows.
 func (s *siege) heardOf(t *testing.T, of *node) (index uint32) {
 	s.n.inLoop(t, func(tb *loop) {
 		proof, _ := tb.view.Live.Proof(of.self)
@@ -219,7 +219,7 @@ func (s *siege) heardOf(t *testing.T, of *node) (index uint32) {
 	return index
 }
 
-func TestWhatBreaksTheRulesOfBeatsEndsTheStreamAndIsCounted(t *testing.T) {
+func TestBeatProtocolViolationEndsTheStreamAndIsCounted(t *testing.T) {
 	attacks := map[string]struct {
 		reason string
 		attack func(p *rawPeer, n *node) *rawStream
@@ -282,7 +282,7 @@ func TestWhatBreaksTheRulesOfBeatsEndsTheStreamAndIsCounted(t *testing.T) {
 	}
 }
 
-// A process that crashed leaves a stream behind which its peer goes on to hold for alive. The next process takes its place.
+// After a crash, the peer still considers the old process's stream open. The new process's stream must replace it.
 func TestARestartedNeighbourIsNotHeldOffByItsOldStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -302,14 +302,14 @@ func TestARestartedNeighbourIsNotHeldOffByItsOldStream(t *testing.T) {
 			return beats && a.status(t, fresh) == "alive"
 		})
 		suspected := a.count(CountTransition, "suspect")
-		time.Sleep(30 * time.Second) // the old connection has been given up
+		time.Sleep(30 * time.Second) // the old connection times out
 		require.Equal(t, "alive", a.status(t, fresh))
 		require.Equal(t, suspected, a.count(CountTransition, "suspect"))
 		require.True(t, a.member(t, fresh).Neighbour)
 	})
 }
 
-func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
+func TestBeatRequestsToAFullPeerBackOffUntilANeighbourIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		full := c.start()
@@ -336,7 +336,7 @@ func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
 	})
 }
 
-// newKeyAbove is a key whose owner comes after n.
+// newKeyAbove returns a key whose owner ID sorts after that of n.
 func newKeyAbove(t *testing.T, n *node) crypto.PrivKey {
 	t.Helper()
 	for {

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// app is an application with a host and a pubsub of its own.
+// app returns a host and a pubsub without a replica, as an application would own them.
 func (c *cluster) app() *node {
 	c.t.Helper()
 	key := newKey(c.t)
@@ -25,7 +25,7 @@ func (c *cluster) app() *node {
 	return &node{t: c.t, host: h, key: key, pubsub: ps, lose: lose}
 }
 
-// hang lets the peer accept every stream and never answer.
+// hang makes the peer accept sync and beat streams and never answer.
 func (p *rawPeer) hang(r *Replica) {
 	forever := func(s network.Stream) {}
 	p.host.SetStreamHandler(r.syncProtocol(), forever)
@@ -45,7 +45,7 @@ func TestCloseLeavesNothingOnTheHost(t *testing.T) {
 			return r
 		}
 		hung.hang(newReplica())
-		time.Sleep(time.Second) // identified
+		time.Sleep(time.Second) // let identify finish
 		protocols, before := app.host.Mux().Protocols(), goleak.IgnoreCurrent()
 		for i := range 200 {
 			r := newReplica()
@@ -59,25 +59,25 @@ func TestCloseLeavesNothingOnTheHost(t *testing.T) {
 				require.NoError(t, r.Close())
 			}
 			switch i % 5 {
-			case 0: // before Run
+			case 0: // close before Run
 				shut()
 				run()
 				require.ErrorIs(t, <-ended, ErrStopped)
 				ended <- nil
-			case 1: // during the start
+			case 1: // close during the start
 				run()
 				shut()
-			case 2: // with syncs and beats that wait for an answer
+			case 2: // close while syncs and beats wait for an answer
 				run()
 				time.Sleep(time.Duration(i) * 20 * time.Millisecond)
 				shut()
-			case 3: // from inside a Watch loop
+			case 3: // close from inside a Watch loop
 				run()
 				<-r.Ready()
 				for range topic.Watch(t.Context(), "") {
 					shut()
 				}
-			case 4: // while others use it
+			case 4: // close while other goroutines use the replica
 				run()
 				for range 4 {
 					go topic.Set(context.Background(), fmt.Sprint("key", i), nil, WriteOptions{})
@@ -97,10 +97,10 @@ func TestCloseLeavesNothingOnTheHost(t *testing.T) {
 			require.Empty(t, app.pubsub.GetTopics())
 			require.ElementsMatch(t, protocols, app.host.Mux().Protocols())
 		}
-		time.Sleep(15 * time.Second) // handshakes that were cut off are given up
+		time.Sleep(15 * time.Second) // let interrupted handshakes time out
 		synctest.Wait()
 		require.NoError(t, goleak.Find(before))
-		// The application goes on with its host and pubsub.
+		// The application can still use its host and pubsub.
 		own, err := app.pubsub.Join("an own topic")
 		require.NoError(t, err)
 		require.NoError(t, own.Publish(t.Context(), []byte("hello")))
@@ -120,7 +120,7 @@ func TestCloseIsNotHeldUpByAPeerThatStopsReading(t *testing.T) {
 		c.dial(slow.host, n.host)
 		for range 3 {
 			s := slow.greeted(n)
-			s.send(wantEverything(n)) // and reads nothing of it
+			s.send(wantEverything(n)) // the peer never reads the answer
 		}
 		within(t, 5*time.Second, "the answers fill the streams", func() bool { return n.count(CountSyncBytes, "out") > 500_000 })
 		start := time.Now()
@@ -168,7 +168,7 @@ func TestCallsBeforeRunEndWithTheirContext(t *testing.T) {
 	})
 }
 
-func TestARunThatCannotJoinLeavesNothingBehind(t *testing.T) {
+func TestRunCleansUpIfItCannotJoinAPubsubTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		app := c.app()
@@ -191,7 +191,7 @@ func TestARunThatCannotJoinLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-// A process may stop its replica and start another on the same host: its peers see both go and come.
+// A process may stop its replica and start another on the same host. Its peers must notice both events.
 func TestAReplicaThatReturnsOnTheSameHostIsSyncedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

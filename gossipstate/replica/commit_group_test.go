@@ -15,13 +15,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// outcome is what became of a write.
+// outcome is the result of a write.
 type outcome struct {
 	Written
 	err error
 }
 
-// whileBusy starts writes one after another while the table is busy, and returns what became of them, in that order.
+// whileBusy starts writes in order while the event loop is blocked, and returns their results in that order.
 func (n *node) whileBusy(t *testing.T, writes ...func() (Written, error)) []outcome {
 	t.Helper()
 	<-n.Ready()
@@ -35,7 +35,7 @@ func (n *node) whileBusy(t *testing.T, writes ...func() (Written, error)) []outc
 			w, err := write()
 			done[i] <- outcome{w, err}
 		}()
-		synctest.Wait() // it waits for the table
+		synctest.Wait() // until the write is waiting for the loop
 	}
 	close(release)
 	var all []outcome
@@ -77,7 +77,7 @@ func TestWritesThatWaitForTheDiskShareACommit(t *testing.T) {
 	})
 }
 
-func TestAWriteThatFailsDoesNotFailThoseBesideIt(t *testing.T) {
+func TestFailedWriteDoesNotFailTheRestOfItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -111,7 +111,7 @@ func TestAWriteThatFailsDoesNotFailThoseBesideIt(t *testing.T) {
 	})
 }
 
-func TestWritesOfOneKeyComeOneAfterAnother(t *testing.T) {
+func TestQueuedWritesOfOneKeyAreAppliedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -142,7 +142,7 @@ func TestWritesOfOneKeyComeOneAfterAnother(t *testing.T) {
 	})
 }
 
-// A commit that is published as a whole must fit a rumor, else everybody has to fetch it.
+// A commit is published as a whole. If it did not fit into a rumor, every peer would have to pull it.
 func TestAGroupOfWritesFitsARumor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -160,7 +160,7 @@ func TestAGroupOfWritesFitsARumor(t *testing.T) {
 	})
 }
 
-func TestAWriteWhoseCallerGivesUpWhileItWaitsIsNotDone(t *testing.T) {
+func TestWriteCancelledWhileQueuedIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -186,7 +186,7 @@ func TestAWriteWhoseCallerGivesUpWhileItWaitsIsNotDone(t *testing.T) {
 	})
 }
 
-func TestADiskThatFailsFailsEveryWriteOfTheGroup(t *testing.T) {
+func TestDiskErrorFailsEveryWriteOfTheGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())

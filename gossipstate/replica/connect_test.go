@@ -12,17 +12,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// runs is how many seeded runs the tests with random schedules do.
+// runs is the number of seeded runs of each test with a random schedule.
 var runs = flag.Int("runs", 100, "seeded runs of each test with a random schedule")
 
-// Published right after start, with nobody on the topic yet and nobody in the mesh: the value arrives all the same.
-func TestAValueSetInTheTickOfConnectingArrives(t *testing.T) {
+// A value that is published right after the start, before the topic has subscribers or a mesh, must still arrive.
+func TestValueSetWhileConnectingReachesThePeer(t *testing.T) {
 	rng := newRand(t) // outside the loop, so that the runs differ
 	for run := range *runs {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t)
 			a, b := c.start(), c.start()
-			if rng.IntN(2) == 0 { // else both have just been started
+			if rng.IntN(2) == 0 { // otherwise both nodes are still starting
 				<-a.Ready()
 				<-b.Ready()
 				time.Sleep(time.Duration(rng.IntN(1500)) * time.Millisecond)

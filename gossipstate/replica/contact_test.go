@@ -105,7 +105,7 @@ func TestContactDuringAPartition(t *testing.T) {
 	}
 }
 
-func TestNodeThatStartsBesideACutOffNodeIsNoWitness(t *testing.T) {
+func TestNodeThatSyncsOnlyWithACutOffNodeIsNotCurrent(t *testing.T) {
 	for _, trusted := range []bool{true, false} {
 		t.Run(fmt.Sprint("trusted=", trusted), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -44,7 +44,7 @@ func (s *rawStream) ask(owner gossipstate.ID, anchor wire.Anchor, index uint32) 
 	s.beat(&wire.BeatFrame{Probes: []wire.BeatProbe{{Owner: owner, Anchor: anchor.Name(), Index: index}}})
 }
 
-// answerOf reads frames until one answers about owner.
+// answerOf reads frames until one has the answer to a probe, which must be about owner.
 func (s *rawStream) answerOf(owner gossipstate.ID) wire.BeatAnswer {
 	s.t.Helper()
 	f := s.beatFrames(func(f *wire.BeatFrame) bool { return len(f.Answers) > 0 })
@@ -85,7 +85,7 @@ func TestAProbeIsAnsweredByANewerBeatOrADial(t *testing.T) {
 	})
 }
 
-func TestNobodyCanHaveANodeDialNonMembers(t *testing.T) {
+func TestProbeCannotMakeANodeDialNonMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -103,12 +103,12 @@ func TestNobodyCanHaveANodeDialNonMembers(t *testing.T) {
 	})
 }
 
-func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
+func TestDialsRequestedByANeighbourAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
 		stream := s.p.hello(s.n)
-		go func() { // the answers are read
+		go func() { // drain the answers
 			for {
 				if _, err := stream.r.ReadMsg(); err != nil {
 					return
@@ -138,7 +138,7 @@ func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
 }
 
 // Urgent frames are sent between beats, but within the neighbour's frame rate limit.
-func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
+func TestUrgentFramesRespectTheStreamsRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -203,7 +203,7 @@ func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 }
 
 // A late peer is usually overloaded, and handshakes would add to its load.
-func TestWhoIsConnectedIsSparedHandshakes(t *testing.T) {
+func TestProbeOfAConnectedPeerMakesNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, other := c.start(), c.raw()
@@ -284,7 +284,7 @@ func newPeerID(t *testing.T) peer.ID {
 	return id
 }
 
-func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
+func TestProbeDialsTheMembersSignedAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, far := c.start(), c.start(), c.start()

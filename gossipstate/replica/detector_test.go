@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ring starts n nodes, each connected to the next and to the one after that, and waits until beats run everywhere.
+// ring starts n nodes, connects each to the next two, and waits until all beat streams are running.
 func (c *cluster) ring(n int, options ...nodeOption) []*node {
 	c.t.Helper()
 	for range n {
@@ -110,7 +110,7 @@ func TestALeafThatCrashesIsDeadEverywhereWithinSeconds(t *testing.T) {
 	})
 }
 
-func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
+func TestMemberPausedForFourSecondsIsNotDeclaredDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.ring(8)
@@ -127,7 +127,7 @@ func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
 			suspected += n.count(CountTransition, "suspect")
 		}
 		require.NotZero(t, suspected, "four seconds are noticed")
-		refuted := nodes[7].member(t, nodes[5]) // by a beat or by a digest: both go out as soon as it wakes
+		refuted := nodes[7].member(t, nodes[5]) // by a beat or a digest; the node sends both as soon as it resumes
 		require.WithinDuration(t, time.Now(), refuted.Refuted, 20*time.Second)
 	})
 }
@@ -138,8 +138,9 @@ func (n *node) slept(t *testing.T) (slept uint64) {
 	return slept
 }
 
-// A frozen node finds on waking that all members were silent. It accuses none of them, and nodes that considered it dead hear its
-// next beat. Its neighbours' queued frames arrive at once, which must not count as a fault, however fast they beat.
+// When a paused node resumes, all members appear silent. It must accuse none of them, and nodes that considered it dead
+// must accept its next beat. Its neighbours' queued frames arrive in a burst, which must not count as a fault at any
+// beat interval.
 func TestAFrozenNodeThatWakesAccusesNobodyAndIsAliveAtOnce(t *testing.T) {
 	for _, interval := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
 		t.Run(fmt.Sprintf("beats every %s", interval), func(t *testing.T) {
@@ -197,7 +198,8 @@ func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 	}
 }
 
-// lie makes a hostile member send n accusations of all members but the liars, citing the newest proofs of life that source knows.
+// lie makes a hostile member send n accusations of all members except liars, citing the newest proofs of life that
+// source knows.
 func (p *rawPeer) lie(t *testing.T, source, n *node, liars []*rawPeer) {
 	t.Helper()
 	var list []liveness.Accusation
@@ -220,7 +222,7 @@ func (p *rawPeer) lie(t *testing.T, source, n *node, liars []*rawPeer) {
 }
 
 // The nodes trust their members, which gives a false accusation the most weight.
-func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
+func TestFalseAccusersOfAllMembersCauseNoDeath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.ring(6, withConfig(func(cfg *Config) { cfg.Liveness.Trusting = true }))
@@ -302,7 +304,7 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	})
 }
 
-func TestWhatANodeAccusedInAnEarlierLifeIsWithdrawn(t *testing.T) {
+func TestAccusationsFromBeforeARestartAreWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := openStore(t, t.TempDir())
 		c := newCluster(t)
@@ -311,7 +313,7 @@ func TestWhatANodeAccusedInAnEarlierLifeIsWithdrawn(t *testing.T) {
 		c.connect(old, b)
 		c.connect(a, b)
 		time.Sleep(8 * time.Second)
-		c.partition(func(index int) int { return min(index/2, 1) }) // it alone
+		c.partition(func(index int) int { return min(index/2, 1) }) // isolate the node old
 		within(t, 10*time.Second, "it accuses both", func() bool { return len(old.accused(t)) == 2*69 })
 		old.crash()
 		c.partition(nil)
@@ -332,7 +334,7 @@ func TestWhatANodeAccusedInAnEarlierLifeIsWithdrawn(t *testing.T) {
 	})
 }
 
-func TestAMalformedListIsReadAsEmpty(t *testing.T) {
+func TestMalformedAccusationListIsReadAsEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -344,7 +346,7 @@ func TestAMalformedListIsReadAsEmpty(t *testing.T) {
 	})
 }
 
-func TestAFollowerJudgesNobodyByOthersAccusations(t *testing.T) {
+func TestFollowerIgnoresAccusations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.ring(5)
@@ -360,7 +362,7 @@ func TestAFollowerJudgesNobodyByOthersAccusations(t *testing.T) {
 }
 
 // A new node gets the accusations against a member that died before it joined with its first sync.
-func TestANewcomerFindsTheDeadByWhatOthersSay(t *testing.T) {
+func TestNewNodeLearnsOfEarlierDeathsFromAccusations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.ring(6)
@@ -375,7 +377,7 @@ func TestANewcomerFindsTheDeadByWhatOthersSay(t *testing.T) {
 	})
 }
 
-func TestAStoryBeginsWithHowTheMemberBecameKnown(t *testing.T) {
+func TestStatusHistoryBeginsWithHowTheMemberWasDiscovered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		near, far := c.start(), c.start()
@@ -404,7 +406,7 @@ func starve(nodes ...*node) (relieve func()) {
 	return func() { cancel(); others.Wait() }
 }
 
-func TestNodesThatAreShortOfProcessorTimeGiveEachOtherTime(t *testing.T) {
+func TestCPUStarvedNodesDoNotSuspectAStalledMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t).ring(6)
 		slowest, others := nodes[0], nodes[1:]

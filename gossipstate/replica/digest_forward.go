@@ -122,7 +122,7 @@ func (d *digestRouter) askPeers(ctx context.Context, member gossipstate.ID, q di
 	return digestAnswer{err: errNoForwarder}
 }
 
-// askVia has via forward q to member, and remembers whether that worked.
+// askVia asks the peer via to forward q to member, and records whether that worked.
 func (d *digestRouter) askVia(ctx context.Context, via peer.ID, member gossipstate.ID, q digestQuery) (a digestAnswer) {
 	if a.err = d.asking.Acquire(ctx, 1); a.err != nil {
 		return a

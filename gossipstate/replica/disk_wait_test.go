@@ -120,7 +120,7 @@ func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
 	})
 }
 
-func TestOnlyConcurrentWritersRestBetweenCommitsUnderOverload(t *testing.T) {
+func TestOnlyConcurrentWritersPauseBetweenCommitsUnderOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const disk = 100 * time.Millisecond
 		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))

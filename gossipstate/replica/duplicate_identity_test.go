@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ended waits until the node's Run has returned and is its error.
+// ended waits until the node's Run returns, and returns its error.
 func (n *node) ended(t *testing.T, limit time.Duration) error {
 	t.Helper()
 	select {
@@ -28,13 +28,13 @@ func (n *node) ended(t *testing.T, limit time.Duration) error {
 	}
 }
 
-// identityEvents is how often a node met its own identity elsewhere.
+// identityEvents returns how often the node has detected another process with its identity.
 func (n *node) identityEvents() uint64 {
 	return n.count(CountIdentity, "moved") + n.count(CountIdentity, "stopped") + n.count(CountIdentity, "refused")
 }
 
-// A copied key: two live nodes sign as one owner, and nobody who knows the elder well is asked by the younger. The younger
-// stops, the elder goes on, and the others do not waver.
+// Two running nodes sign with the same key, and the newer one starts without asking a peer that knows the older. The
+// newer one must stop, the older one must continue, and the other nodes' view must stay stable.
 func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 	for _, stores := range []bool{true, false} {
 		t.Run(fmt.Sprint("with stores: ", stores), func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				before := a.count(CountTransition, "alive") + b.count(CountTransition, "alive")
 
-				younger := c.start(append(options[1], withKey(elder.key), withFirstSync(0))...) // it asks nobody
+				younger := c.start(append(options[1], withKey(elder.key), withFirstSync(0))...) // it publishes without a first sync
 				c.connect(younger, b)
 				within(t, 30*time.Second, "the younger stops writing", func() bool {
 					_, err := younger.topic(t).Set(t.Context(), "by", []byte("younger"), WriteOptions{})
@@ -86,8 +86,8 @@ func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 	}
 }
 
-// The younger of two asks peers who hear the elder's beats: it never publishes, and nobody else notices it.
-func TestANodeWhoseIdentityBeatsElsewhereNeverPublishes(t *testing.T) {
+// The newer process asks peers that receive the older one's beats. It never publishes, and no other node notices it.
+func TestDuplicateOfARunningNodeNeverPublishes(t *testing.T) {
 	for _, stored := range []bool{true, false} {
 		t.Run(fmt.Sprint("with a store: ", stored), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -124,8 +124,8 @@ func TestANodeWhoseIdentityBeatsElsewhereNeverPublishes(t *testing.T) {
 	}
 }
 
-// Beats of a quiet node are too slow to be listened for: its twin starts, and is stopped then.
-func TestOfTwoQuietTwinsTheYoungerStopsAndBothSaySo(t *testing.T) {
+// A quiet node beats too slowly for the check at startup, so its duplicate starts and is stopped later.
+func TestDuplicateOfAQuietNodeStopsAndBothLogAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		var elderLog, youngerLog strings.Builder
@@ -152,15 +152,15 @@ func TestOfTwoQuietTwinsTheYoungerStopsAndBothSaySo(t *testing.T) {
 	})
 }
 
-// withErrorsIn has a node log its errors to w, and nothing else.
+// withErrorsIn makes a node log to w, at level error only.
 func withErrorsIn(w io.Writer) nodeOption {
 	return withConfig(func(cfg *Config) {
 		cfg.Logger = slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelError}))
 	})
 }
 
-// On a machine with much to do a beat may come late: that is no sign that the elder has ended.
-func TestALateBeatDoesNotLetATwinStart(t *testing.T) {
+// On a busy machine a beat may be late. That does not show that the older process has ended.
+func TestLateBeatDoesNotLetADuplicateStart(t *testing.T) {
 	for _, interval := range []time.Duration{700 * time.Millisecond, time.Second, 1300 * time.Millisecond} {
 		t.Run(interval.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestALateBeatDoesNotLetATwinStart(t *testing.T) {
 	}
 }
 
-func TestAPeerThatDoesNotAnswerHidesNoTwin(t *testing.T) {
+func TestDuplicateIsDetectedDespiteAnUnresponsivePeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, elder := c.start(), c.start()
@@ -197,12 +197,13 @@ func TestAPeerThatDoesNotAnswerHidesNoTwin(t *testing.T) {
 	})
 }
 
-// Peers may know different beats of a process that was. Who asked others each time would hear ever newer ones.
-func TestWhoListensForATwinAsksTheSamePeersEachTime(t *testing.T) {
+// Peers may know different beats of an ended process. Asking different peers in each round would make its beats seem to
+// advance.
+func TestDuplicateCheckAsksTheSamePeersInEachRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start(withFirstSync(5 * time.Second))
-		before := authorOf(t, n.key, "test") // the process that was
+		before := authorOf(t, n.key, "test") // the node's previous process
 		var peers [listenPeers + 4]*server
 		connected := make(chan struct{})
 		for i := range peers {
@@ -214,7 +215,7 @@ func TestWhoListensForATwinAsksTheSamePeersEachTime(t *testing.T) {
 		synctest.Wait()
 		close(connected)
 		<-n.Ready()
-		asked := map[int]int{} // peers by how often they were
+		asked := map[int]int{} // number of peers, by how often they were asked
 		for _, p := range peers {
 			asked[p.asked()]++
 		}
@@ -222,7 +223,7 @@ func TestWhoListensForATwinAsksTheSamePeersEachTime(t *testing.T) {
 	})
 }
 
-func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
+func TestBeatRequestIsAnsweredOnlyIfThePeerKnowsTheBeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(2)
@@ -230,7 +231,7 @@ func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 		gone.crash()
 		held := a.digest(t, "members", gone.self)
 		var newest wire.Beat
-		answers := map[uint32][]wire.SyncUpdate{} // by the beat that was wanted
+		answers := map[uint32][]wire.SyncUpdate{} // by the requested beat index
 		a.inLoop(t, func(tb *loop) {
 			newest, _ = tb.view.Live.NewestBeat(gone.self)
 			for _, beat := range []uint32{0, newest.Index, newest.Index + 1} {
@@ -247,7 +248,7 @@ func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 	})
 }
 
-func TestANodeThatLeftAMomentAgoAsksNobodyWhetherItRuns(t *testing.T) {
+func TestRestartAfterLeaveSkipsTheDuplicateCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -267,13 +268,14 @@ func TestANodeThatLeftAMomentAgoAsksNobodyWhetherItRuns(t *testing.T) {
 	})
 }
 
-// A node that comes back within seconds finds its own beats still going round. It is not its own twin, and is soon ready.
-func TestANodeRestartedAfterACrashIsNotItsOwnTwin(t *testing.T) {
+// A node that restarts within seconds finds its earlier beats still being relayed. It must not mistake them for a
+// duplicate's, and must be ready soon.
+func TestRestartAfterACrashIsNotMistakenForADuplicate(t *testing.T) {
 	const nodes = 12
 	for _, c := range []struct {
 		end   string
 		after time.Duration
-		ready time.Duration // at the latest, once it is connected
+		ready time.Duration // the deadline for being ready, counted from connecting
 	}{
 		{"crash", 0, 2500 * time.Millisecond},
 		{"crash", time.Second, 2500 * time.Millisecond},
@@ -286,7 +288,7 @@ func TestANodeRestartedAfterACrashIsNotItsOwnTwin(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					st := openStore(t, t.TempDir())
 					cl := newCluster(t)
-					for range nodes { // a ring with chords: most hear of one another by relay
+					for range nodes { // a ring with chords, in which most beats arrive by relay
 						n := cl.start()
 						if i := len(cl.nodes) - 1; i > 0 {
 							cl.connect(n, cl.nodes[i-1])

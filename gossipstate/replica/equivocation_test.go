@@ -12,7 +12,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// forks are two states of one owner under one version of main, the smaller root first, beside its one state on members.
+// forks returns two authors with one identity and one state on members, but different states at the same version of
+// main. The first has the smaller root.
 func forks(t *testing.T) (smaller, larger *author) {
 	t.Helper()
 	one := newAuthor(t)
@@ -28,7 +29,7 @@ func forks(t *testing.T) (smaller, larger *author) {
 	return one, two
 }
 
-// take has n take in an update as from a peer, by sync.
+// take applies an update to n as if it came from a peer in a sync.
 func (n *node) take(t *testing.T, topic string, u wire.Update) (outcome gossipstate.Outcome, err error) {
 	t.Helper()
 	v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
@@ -51,7 +52,7 @@ func (n *node) equivocated(t *testing.T, owner gossipstate.ID) bool {
 	return false
 }
 
-func TestAnEquivocationIsProvedShownAndSettledByTheLargerRoot(t *testing.T) {
+func TestEquivocationIsReportedAndTheLargerRootWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -87,7 +88,7 @@ func TestAnEquivocationIsProvedShownAndSettledByTheLargerRoot(t *testing.T) {
 			require.Equal(t, want.Version, loser.Version)
 		}
 
-		// It is pulled by the backstop alone.
+		// A gap in the equivocating owner's updates causes no pull. Only the periodic sync fetches them.
 		larger.set(t, "size", "1")
 		larger.set(t, "size", "2")
 		outcome, err = x.take(t, "main", larger.updates("main", want.Version+1)[0])
@@ -95,14 +96,14 @@ func TestAnEquivocationIsProvedShownAndSettledByTheLargerRoot(t *testing.T) {
 		require.Equal(t, gossipstate.Gap, outcome)
 		require.EqualValues(t, 1, x.count(CountPull, "flagged"))
 
-		time.Sleep(2 * time.Second) // to disk
+		time.Sleep(2 * time.Second) // wait until it is stored
 		x.kill()
 		again := c.start(withKey(x.key), withStore(st), withFirstSync(0))
 		require.True(t, again.equivocated(t, larger.id), "it is kept through a restart")
 	})
 }
 
-func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
+func TestStaleForkedRumorStillProvesEquivocation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -120,7 +121,7 @@ func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 	})
 }
 
-func TestAProofGoesWithTheQuarantineOfItsOwner(t *testing.T) {
+func TestEquivocationProofIsDroppedWithItsOwnersQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newOpenCluster(t)
 		st := openStore(t, t.TempDir())
@@ -149,14 +150,14 @@ func TestAProofGoesWithTheQuarantineOfItsOwner(t *testing.T) {
 	})
 }
 
-func TestAForkOfThisNodesOwnStateIsNoEcho(t *testing.T) {
+func TestForkOfTheNodesOwnStateIsNotMistakenForAnEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
 		n.set(t, "color", "teal")
 		twin := authorOf(t, n.key, "test")
 		twin.self.Generation = n.digest(t, "main", n.self).Generation
-		for range 1000 { // until its root is the smaller one: stale, by the order of digests
+		for range 1000 { // retry until the fork has the smaller root, which makes it stale
 			twin.states["main"] = gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: "test", Topic: "main"}))
 			twin.set(t, "color", time.Now().String())
 			forked, held := twin.update("main").Signed, n.digest(t, "main", n.self)
@@ -175,11 +176,11 @@ func TestAForkOfThisNodesOwnStateIsNoEcho(t *testing.T) {
 	})
 }
 
-func TestAnOwnerOfSmallOrderIsNoIdentity(t *testing.T) {
+func TestOwnerKeyOfSmallOrderIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
-		weak := gossipstate.ID{1} // the identity: with R the identity and s = 0 every message verifies
+		weak := gossipstate.ID{1} // the identity point: with R the identity and s = 0, every message verifies
 		d := wire.Digest{Owner: weak, Generation: 1, Version: 1, BeatAnchor: wire.Anchor{1}, BeatInterval: time.Second, BeatLength: 1}
 		signature := make([]byte, 64)
 		signature[0] = 1

@@ -12,11 +12,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// An app that only reads follows a topic: it gets all that is there and every change, and is no member of the network.
+// An application that only reads can follow a topic. It receives the current state and every change, without becoming a
+// member.
 func ExampleSubscribe() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	alice := newApp(ctx) // somebody's node of the network "example-app"
+	alice := newApp(ctx) // an existing node of the network "example-app"
 	defer alice.Close()
 	written, err := alice.state.Topic("main")
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 func Example_subscriber() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	writer, writerHost := exampleNode(ctx) // somebody's node of the network "example"
+	writer, writerHost := exampleNode(ctx) // an existing node of the network "example"
 	defer writerHost.Close()
 	defer writer.Close()
 
@@ -71,7 +71,7 @@ func Example_subscriber() {
 	// Output: color = teal
 }
 
-// exampleNode is a running replica on a host of its own.
+// exampleNode starts a replica on a new host.
 func exampleNode(ctx context.Context) (*replica.Replica, host.Host) {
 	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	if err != nil {
@@ -95,7 +95,7 @@ func exampleNode(ctx context.Context) (*replica.Replica, host.Host) {
 	return r, h
 }
 
-// keepSetting writes key again and again, so that a subscriber hears of it whenever it comes.
+// keepSetting writes key repeatedly, so that a subscriber receives it whenever it joins.
 func keepSetting(ctx context.Context, r *replica.Replica, key, value string) {
 	topic, err := r.Topic("main")
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Any libp2p app takes part with the host and pubsub that it has: here two of them, of which one writes and one watches.
+// Any libp2p application can join a network with its existing host and pubsub. Here one application writes and another
+// watches.
 func Example() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -63,8 +64,8 @@ func newApp(ctx context.Context) *app {
 	if err != nil {
 		log.Fatal(err)
 	}
-	cfg := replica.DefaultConfig("example-app") // the name of a network that nobody else is on
-	cfg.FirstSync = 0                           // it publishes at once, although it may have said something before
+	cfg := replica.DefaultConfig("example-app") // choose a network name that no other application uses
+	cfg.FirstSync = 0                           // publish at once, without first fetching any earlier state of this identity
 	r, err := replica.New(h, ps, cfg)
 	if err != nil {
 		log.Fatal(err)
@@ -77,7 +78,7 @@ func newApp(ctx context.Context) *app {
 	return &app{h, r}
 }
 
-// Close ends the replica first: it leaves the host as it found it.
+// Close closes the replica, which leaves the host running, and then the host.
 func (a *app) Close() {
 	if err := a.state.Close(); err != nil {
 		log.Print(err)

@@ -60,7 +60,7 @@ func (n *node) listKeys(t *testing.T, o ListOptions) (keys []string) {
 	return keys
 }
 
-func TestAKeyGoesWithinASecondOfItsExpiryAndItsOwnersVerdict(t *testing.T) {
+func TestExpiredKeyOfADeadOwnerIsRemovedWithinASecond(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ttl    time.Duration
 		leaves bool

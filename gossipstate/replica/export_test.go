@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// export is what n exports, opened again as from a file.
+// export returns n's export, with each snapshot reopened as if read from a file.
 func (n *node) export(t *testing.T, o ExportOptions) (all []*Snapshot) {
 	t.Helper()
 	for s, err := range n.Export(t.Context(), o) {
@@ -28,7 +28,7 @@ func (n *node) export(t *testing.T, o ExportOptions) (all []*Snapshot) {
 	return all
 }
 
-// load imports all and returns what became of each.
+// load imports the snapshots, and returns the result for each.
 func (n *node) load(t *testing.T, all []*Snapshot, dryRun bool) (results []ImportResult) {
 	t.Helper()
 	im := n.Import(dryRun)
@@ -85,7 +85,7 @@ func TestAnExportBringsBackTheStateOfANetworkThatIsGone(t *testing.T) {
 	})
 }
 
-func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
+func TestImportIsOnDiskWhenItReportsSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, n := c.start(), c.start(withStore(openStore(t, t.TempDir())))
@@ -124,7 +124,7 @@ func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
 	})
 }
 
-func TestAnImportThatCannotBeStoredSaysSo(t *testing.T) {
+func TestImportFailsIfItCannotBeStored(t *testing.T) {
 	for _, whose := range []string{"its own", "another's"} {
 		t.Run(whose, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestAnImportThatCannotBeStoredSaysSo(t *testing.T) {
 				a.set(t, "color", "teal")
 				backup := a.export(t, ExportOptions{})
 				a.kill()
-				time.Sleep(time.Second) // its next generation is larger
+				time.Sleep(time.Second) // so that the next generation is larger
 				st := openStore(t, t.TempDir())
 				options := []nodeOption{withStore(st), withFirstSync(0)}
 				if whose == "its own" {
@@ -161,7 +161,7 @@ func TestAnImportThatCannotBeStoredSaysSo(t *testing.T) {
 	}
 }
 
-// held is what n holds of a topic.
+// held returns n's digest of a topic.
 func (n *node) held(t *testing.T, topic string) Digest {
 	t.Helper()
 	tp, err := n.Topic(topic)
@@ -199,7 +199,7 @@ func TestAnImportOfOwnStateIsMergedWithWhatWasWrittenSince(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		first := openStore(t, t.TempDir())
-		raise(t, first, 365*24*time.Hour) // the clock of the first life stood ahead
+		raise(t, first, 365*24*time.Hour) // simulate a clock that was ahead during the first run
 		n := c.start(withStore(first))
 		n.set(t, "mine", "from the first life")
 		backup := n.export(t, ExportOptions{Topic: "main"})[1:]
@@ -218,7 +218,7 @@ func TestAnImportOfOwnStateIsMergedWithWhatWasWrittenSince(t *testing.T) {
 	})
 }
 
-func TestExportByTopicAndPrefixBringsTheMembersThatAreNeeded(t *testing.T) {
+func TestFilteredExportIncludesTheRequiredMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, idle := c.start(), c.start(), c.start()
@@ -276,7 +276,7 @@ func TestImportRefusesWhatARunningReplicaWouldRefuseFromAPeer(t *testing.T) {
 	})
 }
 
-func TestOpenSnapshotTakesOnlyWholeSnapshots(t *testing.T) {
+func TestOpenSnapshotRejectsIncompleteSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := c.start()

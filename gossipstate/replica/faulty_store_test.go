@@ -50,7 +50,7 @@ func (n *node) slowDisk(t *testing.T, d time.Duration) {
 	n.inLoop(t, func(*loop) { n.faults.ownDelay.Store(int64(d)) })
 }
 
-// failWrite has one write of n's own state fail at the given time. It must run in the loop.
+// failWrite makes one write of n's own state fail at the given time. It must run in the loop.
 func (n *node) failWrite(tb *loop, fault error, at time.Time) {
 	n.faults.ownFault.Store(&fault)
 	defer n.faults.ownFault.Store(nil)

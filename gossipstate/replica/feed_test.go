@@ -287,7 +287,7 @@ func tryStream(h host.Host, n *node, id protocol.ID, frames ...wire.SyncFrame) s
 	return string(answer)
 }
 
-func TestFeedGivesAReaderThatTriesAnywayNothingElse(t *testing.T) {
+func TestReaderGetsNothingBeyondThePublishedFeed(t *testing.T) {
 	for name, options := range map[string][]nodeOption{"own host": nil, "guest": {asGuest()}} {
 		t.Run(name, func(t *testing.T) { onFeed(t, 1, tryEverything, options...) })
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
+func TestFollowerReceivesAllStateAndPublishesNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
@@ -24,7 +24,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 		c.line(a, b, follower)
 		<-follower.Ready()
 		within(t, 5*time.Second, "it has what was there", func() bool { return follower.get(t, "before") == "it came" })
-		time.Sleep(3 * time.Second) // in the mesh
+		time.Sleep(3 * time.Second) // let the gossipsub mesh form
 		a.set(t, "after", "by rumor")
 		within(t, 200*time.Millisecond, "it has what is new", func() bool { return follower.get(t, "after") == "by rumor" })
 		require.NotZero(t, follower.count(CountApplied, "rumor"))
@@ -51,7 +51,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 }
 
 // Without rumors, a follower receives state by anti-entropy and passes it on the same way.
-func TestAFollowerCatchesUpWithoutRumorsAndTellsOthers(t *testing.T) {
+func TestFollowerReceivesAndForwardsStateBySyncAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := c.start(withoutRumors())
@@ -96,7 +96,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 	})
 }
 
-// A beat chain lasts longer than a short ForgetAfter, and until it ends a quiet owner signs nothing.
+// A beat chain lasts longer than a short ForgetAfter, and an idle owner signs nothing until the chain ends.
 func TestAFollowerKeepsAnOwnerThatOnlyBeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -138,7 +138,7 @@ func TestAFollowerLeavesTheHostAsItWas(t *testing.T) {
 		writer := c.start(withConfig(func(cfg *Config) { cfg.Topics = []string{"main", "extra"} }))
 		app := c.app()
 		c.dial(app.host, writer.host)
-		time.Sleep(time.Second) // identified
+		time.Sleep(time.Second) // let identify finish
 		protocols := app.host.Mux().Protocols()
 		cfg := DefaultConfig("test")
 		cfg.Topics = []string{"main", "extra"}
@@ -175,8 +175,9 @@ func TestAFollowerLeavesTheHostAsItWas(t *testing.T) {
 	})
 }
 
-// An application may leave a network and join it again, on several topics, with a replica or as a follower, on one host.
-func TestAnAppJoinsAndLeavesAsOftenAsItLikes(t *testing.T) {
+// An application may repeatedly leave and rejoin a network on one host, with several topics, as a replica or as a
+// follower.
+func TestAppCanRejoinRepeatedlyOnOneHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		topics := withConfig(func(cfg *Config) { cfg.Topics = []string{"main", "extra"} })
@@ -210,7 +211,7 @@ func TestAnAppJoinsAndLeavesAsOftenAsItLikes(t *testing.T) {
 }
 
 // Additions of later versions must pass through unchanged: unknown digest fields, which the signature covers, and ext.
-func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
+func TestUnknownFieldsAreForwardedUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := c.start()
@@ -220,7 +221,7 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 		b := c.start(withStore(st), withKey(key))
 		c.connect(b, a)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
-		time.Sleep(3 * time.Second) // in the mesh
+		time.Sleep(3 * time.Second) // let the gossipsub mesh form
 		p := c.raw()
 		c.dial(p.host, a.host)
 		p.join(a)
@@ -230,7 +231,7 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 		e := wire.Entry{Key: "~/new", Value: []byte("value"), Version: 1, Clock: 1, Ext: []byte("a later version's")}
 		d := wire.Digest{Owner: p.id, Generation: p.self.Generation, Version: 1, Entries: 1, Bytes: uint64(e.Size())}
 		d.Root = gossipstate.Root(wire.LeafHash(wire.KeyHash(e.Key), &e))
-		// Fields 200 (varint) and 201 (bytes) of some later Digest.
+		// Append fields 200 (varint) and 201 (bytes), which a future Digest might have.
 		signed := wire.Sign(domain, &d, p.sign)
 		signed.Digest = append(signed.Digest, 0xc0, 0x0c, 0x2a, 0xca, 0x0c, 0x03, 'n', 'e', 'w')
 		signed.Signature = p.sign(domain.SigningBytes(signed.Digest))
@@ -255,7 +256,7 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 		requireSame(a, "by rumor from its owner")
 		requireSame(b, "by a rumor passed on")
 		require.NotZero(t, b.count(CountApplied, "rumor"))
-		time.Sleep(3 * time.Second) // it is on disk
+		time.Sleep(3 * time.Second) // wait until it is stored
 		b.kill()
 		a.kill()
 		require.NoError(t, p.host.Close())

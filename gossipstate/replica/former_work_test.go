@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
-func TestFormerWorkOutlastsARestartAndThenExpires(t *testing.T) {
+func TestWorkKeysOfARevokedMemberSurviveARestartAndThenExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, key, st := newCluster(t), newKey(t), openStore(t, t.TempDir())
 		boot := func() *node { return c.start(withKey(key), underAuthorities(key), withStore(st)) }

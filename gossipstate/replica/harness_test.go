@@ -28,7 +28,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-// cluster is some replicas on a simulated network in virtual time.
+// cluster is a set of replicas on a simulated network, in virtual time.
 type cluster struct {
 	bitsPerSecond int // of the links of later hosts; 0 means 100 Mbit/s
 
@@ -58,7 +58,7 @@ type node struct {
 	index  int
 	done   chan error
 	stop   context.CancelFunc
-	lose   func() // lets every packet from and to it be lost
+	lose   func() // drops all further packets from and to the host
 }
 
 type nodeOption func(*nodeSetup)
@@ -89,20 +89,20 @@ func withFirstSync(d time.Duration) nodeOption {
 	return func(s *nodeSetup) { s.cfg.FirstSync = d }
 }
 
-// asFollower starts a Follower: what the node then has is the replica inside.
+// asFollower starts a Follower. The node's Replica is then the one inside that Follower.
 func asFollower() nodeOption { return func(s *nodeSetup) { s.follows = true } }
 
 // onHostOf gives the node the host and pubsub of another.
 func onHostOf(n *node) nodeOption { return func(s *nodeSetup) { s.on = n } }
 
-// withoutRumors gives the node a pubsub that hears nobody: all it learns comes by anti-entropy.
+// withoutRumors gives the node a pubsub that ignores all peers, so that it receives state only by anti-entropy.
 func withoutRumors() nodeOption {
 	return func(s *nodeSetup) {
 		s.options = append(s.options, pubsub.WithPeerFilter(func(peer.ID, string) bool { return false }))
 	}
 }
 
-// forgetfulPubsub gives the node a pubsub that takes a message for new again after a few seconds, not after two minutes.
+// forgetfulPubsub shortens pubsub's cache of seen messages from two minutes to a few seconds.
 func forgetfulPubsub() nodeOption {
 	return func(s *nodeSetup) { s.options = append(s.options, pubsub.WithSeenMessagesTTL(2*time.Second)) }
 }
@@ -128,7 +128,7 @@ func (c *cluster) isCut(ip net.IP) bool {
 	return cut
 }
 
-// thaw is how long the host at ip stays frozen.
+// thaw returns how much longer the host at ip stays frozen.
 func (c *cluster) thaw(ip net.IP) time.Duration {
 	until, frozen := c.frozen.Load(ip.String())
 	if !frozen {
@@ -137,14 +137,14 @@ func (c *cluster) thaw(ip net.IP) time.Duration {
 	return max(0, time.Until(until.(time.Time)))
 }
 
-// freeze stops the node's process for d, as SIGSTOP does: what is sent to it waits.
+// freeze pauses the node for d, as SIGSTOP does. Packets sent to it are delayed.
 func (c *cluster) freeze(n *node, d time.Duration) {
 	ip := fmt.Sprintf("1.0.%d.%d", n.index/250, n.index%250+1)
 	c.frozen.Store(ip, time.Now().Add(d))
 	go n.do(context.Background(), func(*loop) { time.Sleep(d) })
 }
 
-// newHost makes a host at the next address of the network; lose cuts it off.
+// newHost creates a host at the network's next address. Calling lose drops all its further packets.
 func (c *cluster) newHost(key crypto.PrivKey, options ...libp2p.Option) (h host.Host, lose func()) {
 	c.t.Helper()
 	ip := fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
@@ -205,7 +205,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 	return n
 }
 
-// kill ends the node without a word about it, but its connections are closed.
+// kill stops the node without announcing that it leaves. Its connections are closed.
 func (n *node) kill() {
 	if n.done == nil {
 		return
@@ -266,7 +266,7 @@ func (c *cluster) dial(a, b host.Host) {
 	require.NoError(c.t, a.Connect(context.Background(), peer.AddrInfo{ID: b.ID(), Addrs: b.Addrs()}))
 }
 
-// partition lets packets pass only between nodes of one part; nil heals.
+// partition drops the packets between nodes for which part returns different numbers. nil ends the partition.
 func (c *cluster) partition(part func(index int) int) {
 	if part == nil {
 		c.blocked.Store(nil)
@@ -295,7 +295,7 @@ func (n *node) set(t *testing.T, key, value string) Written {
 	return w
 }
 
-// get is the value of key, "" when there is none.
+// get returns the value of key, or "" if there is none.
 func (n *node) get(t *testing.T, key string) string {
 	t.Helper()
 	v, err := n.topic(t).Get(context.Background(), key, "")
@@ -306,7 +306,7 @@ func (n *node) get(t *testing.T, key string) string {
 	return string(v.Value)
 }
 
-// member is what the node thinks of another; the zero Member when it does not know it.
+// member returns n's view of another node, or the zero Member if n does not know it.
 func (n *node) member(t *testing.T, of *node) Member {
 	t.Helper()
 	members, err := n.Members(context.Background())
@@ -330,7 +330,7 @@ func (n *node) inLoop(t *testing.T, f func(*loop)) {
 	require.NoError(t, n.do(context.Background(), f))
 }
 
-// count is one of the node's counters.
+// count returns the value of one of the node's counters.
 func (n *node) count(name, label string) uint64 {
 	for _, c := range n.Counts() {
 		if c.Name == name && c.Label == label {
@@ -340,14 +340,14 @@ func (n *node) count(name, label string) uint64 {
 	return 0
 }
 
-// digest is what the node holds of an owner on a topic; the zero Digest when it holds nothing.
+// digest returns the node's digest of an owner on a topic, or the zero Digest.
 func (n *node) digest(t *testing.T, topic string, owner gossipstate.ID) (d gossipstate.Digest) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) { d, _, _ = tb.topics[topic].State.Digest(owner) })
 	return d
 }
 
-// equal says whether all nodes hold the same of every topic.
+// equal reports whether the nodes hold the same state on every topic.
 func (c *cluster) equal(nodes ...*node) bool {
 	c.t.Helper()
 	for _, n := range nodes {

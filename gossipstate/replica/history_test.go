@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// past is what the node remembers of key: "2 teal", "3 deleted now".
+// past returns the node's history of key, formatted as "2 teal" or "3 deleted now".
 func (n *node) past(t *testing.T, key string) (texts []string) {
 	t.Helper()
 	v, err := n.topic(t).History(t.Context(), key, "")
@@ -29,13 +29,13 @@ func (n *node) past(t *testing.T, key string) (texts []string) {
 	return texts
 }
 
-func TestEveryNodeRemembersWhatItSawAndBringsItBack(t *testing.T) {
+func TestEveryNodeKeepsAHistoryAndCanRevert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
 		c.connect(b, a)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
-		time.Sleep(3 * time.Second) // in the mesh
+		time.Sleep(3 * time.Second) // let the gossipsub mesh form
 		all := func() {
 			t.Helper()
 			within(t, 3*time.Second, "both agree", func() bool { return c.equal(a, b) })
@@ -87,7 +87,7 @@ func TestEveryNodeRemembersWhatItSawAndBringsItBack(t *testing.T) {
 	})
 }
 
-func TestConditionsHoldForKeysOfOnesOwnToo(t *testing.T) {
+func TestConditionalWritesApplyToOwnedKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()

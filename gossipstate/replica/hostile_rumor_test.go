@@ -80,8 +80,9 @@ func TestARumorThatBreaksTheRulesIsRejectedAndCounted(t *testing.T) {
 	}
 }
 
-// Another libp2p app may be on the topic with a pubsub that checks nothing: what it publishes is checked by us.
-func TestAPubsubWithoutOurValidatorIsHeardAndChecked(t *testing.T) {
+// Another libp2p application may publish on the topic with a pubsub that has no validator. The replica must validate
+// its messages.
+func TestRumorsFromAPlainPubsubAreReceivedAndValidated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -100,7 +101,7 @@ func TestAPubsubWithoutOurValidatorIsHeardAndChecked(t *testing.T) {
 	})
 }
 
-func TestAFloodOfRumorsIsCutToTheRateOfItsOwner(t *testing.T) {
+func TestRumorFloodIsRateLimitedPerOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flood = 500
 		s := besiege(t)
@@ -157,7 +158,7 @@ func TestAFloodOfRumorsDoesNotDelayOtherWrites(t *testing.T) {
 	})
 }
 
-// A change that does not fit a rumor is announced; who hears of it pulls it.
+// A change that does not fit into a rumor is only announced, and the receivers pull it.
 func TestALargeChangeIsAnnouncedAndPulled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -165,7 +166,7 @@ func TestALargeChangeIsAnnouncedAndPulled(t *testing.T) {
 		c.connect(b, a)
 		a.set(t, "small", "1")
 		within(t, 5*time.Second, "both agree", func() bool { return b.get(t, "small") == "1" && c.equal(a, b) })
-		time.Sleep(3 * time.Second) // in the mesh
+		time.Sleep(3 * time.Second) // let the gossipsub mesh form
 		var writes []gossipstate.Mutation
 		for i := range 4 {
 			writes = append(writes, gossipstate.Mutation{Key: fmt.Sprint("large/", i), Value: make([]byte, 50_000)})
@@ -177,7 +178,7 @@ func TestALargeChangeIsAnnouncedAndPulled(t *testing.T) {
 	})
 }
 
-func TestWhatHasComeAnotherWayIsNotPulled(t *testing.T) {
+func TestUpdateThatHasAlreadyArrivedIsNotPulled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a := newCluster(t).start(), newAuthor(t)
 		a.set(t, "~/k", "v")

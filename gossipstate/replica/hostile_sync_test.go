@@ -21,7 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// siege is a node under attack and one that sees only what comes of it.
+// siege is a node under attack, the hostile peer p, and an honest ally that is connected only to the node.
 type siege struct {
 	*cluster
 	n, ally *node
@@ -29,7 +29,7 @@ type siege struct {
 	before  map[string]gossipstate.Digest
 }
 
-// besiege starts two nodes that agree, and a hostile peer that is connected to one of them.
+// besiege starts two converged nodes, and a hostile peer that is connected to one of them.
 func besiege(t *testing.T) *siege {
 	t.Helper()
 	c := newCluster(t)
@@ -38,7 +38,7 @@ func besiege(t *testing.T) *siege {
 	s.n.set(t, "color", "teal")
 	s.ally.set(t, "shape", "round")
 	within(t, 5*time.Second, "both agree", func() bool { return s.equal(s.n, s.ally) })
-	time.Sleep(3 * time.Second) // beats run
+	time.Sleep(3 * time.Second) // let the beat streams start
 	s.dial(s.p.host, s.n.host)
 	s.before = map[string]gossipstate.Digest{}
 	for _, topic := range []string{"members", "main"} {
@@ -49,7 +49,8 @@ func besiege(t *testing.T) *siege {
 	return s
 }
 
-// held is the digest that the node holds of an owner, but for whom that accuses: the peer may have fallen silent.
+// held returns the node's digest of an owner, ignoring changes from accusations, because the hostile peer may have gone
+// silent.
 func (s *siege) held(t *testing.T, topic string, owner gossipstate.ID) gossipstate.Digest {
 	t.Helper()
 	d := s.n.digest(t, topic, owner)
@@ -65,7 +66,8 @@ func (s *siege) held(t *testing.T, topic string, owner gossipstate.ID) gossipsta
 	return d
 }
 
-// withstood checks that the node's state is as it was, that it answers at once, and that the attack has left nothing.
+// withstood checks that the node's state is unchanged, that it responds promptly, and that the attack has leaked no
+// resources.
 func (s *siege) withstood(t *testing.T) {
 	t.Helper()
 	for _, topic := range []string{"members", "main"} {
@@ -99,7 +101,7 @@ func items(n int) []wire.Item {
 	return all
 }
 
-func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
+func TestSyncProtocolViolationEndsTheStreamAndIsCounted(t *testing.T) {
 	itemsFrame := func(more bool, all ...wire.Item) *wire.SyncFrame {
 		return &wire.SyncFrame{Items: &wire.SyncItems{Topic: "main", Items: all, More: more}}
 	}
@@ -268,7 +270,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 			u.Entries[0].Value = []byte("w")
 			s := p.push(n, "main", u)
 			s.send(&wire.SyncFrame{Done: true})
-			s.send(wantEverything(n)) // its sender may not know better: the session goes on
+			s.send(wantEverything(n)) // this may be an honest mistake, so the session continues
 			require.NotNil(p.t, s.receive().Update)
 			require.NoError(p.t, s.Reset())
 			return nil
@@ -292,7 +294,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatBreaksTheRulesIsCounted(t *testing.T) {
+func TestInvalidSyncResponseIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.serve(s.n, func(stream *rawStream) {
@@ -306,7 +308,7 @@ func TestAnAnswerThatBreaksTheRulesIsCounted(t *testing.T) {
 	})
 }
 
-func TestWantsOfUnknownOwnersAreAnsweredWithNothing(t *testing.T) {
+func TestRequestForUnknownOwnersGetsAnEmptyAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		stream := s.p.greeted(s.n)
@@ -324,7 +326,7 @@ func TestWantsOfUnknownOwnersAreAnsweredWithNothing(t *testing.T) {
 	})
 }
 
-// The parts of one update may go on for ever: they are signed, in order, and never the last.
+// The peer sends an endless update, whose parts are all signed and in order, but never final.
 func TestANeverEndingUpdateIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
@@ -343,7 +345,7 @@ func TestANeverEndingUpdateIsCutOff(t *testing.T) {
 				u.Entries = append(u.Entries, wire.Entry{Key: "k", Value: value, Version: version + i, Clock: 1})
 			}
 			stream.send(&wire.SyncFrame{Update: &wire.SyncUpdate{Topic: "main", Update: u}})
-			time.Sleep(2 * time.Second) // slower than it may: the simulation costs per packet
+			time.Sleep(2 * time.Second) // send below the permitted rate, because simulated packets are expensive
 		}
 		require.Less(t, heap(), before+8<<20)
 		stream.isReset(time.Second)
@@ -383,7 +385,7 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 			go func() {
 				for ctx.Err() == nil {
 					if stream, err := s.p.host.NewStream(ctx, s.n.host.ID(), name); err == nil {
-						_, _ = stream.Write([]byte{0x80}) // the first byte of a length
+						_, _ = stream.Write([]byte{0x80}) // only the first byte of a length prefix
 					}
 					time.Sleep(20 * time.Millisecond)
 				}
@@ -406,7 +408,7 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 }
 
 // A peer with another type of key may sync, but cannot be a neighbour.
-func TestAPeerThatCannotBeAnOwnerIsRefused(t *testing.T) {
+func TestPeerWithoutAnEd25519KeyIsRefusedAsANeighbour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		key, _, err := crypto.GenerateSecp256k1Key(nil)
@@ -430,7 +432,7 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const announced = policy.MaxPulls + 200
 		s := besiege(t)
-		// Announcements of what is never delivered, each by an identity of its own.
+		// Announce updates that are never delivered, each from a different identity.
 		var updates []wire.Update
 		for range announced {
 			u := newAuthor(t).update("members")
@@ -448,8 +450,9 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 	})
 }
 
-// A stream may be served only after its connection has ended: the link that it makes then goes as well.
-func TestALinkAfterTheEndOfItsConnectionIsDropped(t *testing.T) {
+// A stream may be handled only after its connection has closed. The link that the handler creates must then be dropped
+// too.
+func TestLinkCreatedAfterItsConnectionClosedIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		gone := newAuthor(t)

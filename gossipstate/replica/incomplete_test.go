@@ -75,7 +75,7 @@ func TestARejectedCopyCountsUntilAllItsHoldersHaveBeenAwayForForgetAfter(t *test
 	synctest.Test(t, func(t *testing.T) {
 		const forgetAfter = 3 * time.Minute
 		c := newCluster(t)
-		// Nobody adopts the writer's keys, so it is never forgotten.
+		// No node adopts the writer's keys, so it is never forgotten.
 		config := withConfig(func(cfg *Config) { cfg.Keep, cfg.Liveness.ForgetAfter = false, forgetAfter })
 		writer, other, full := c.start(config), c.start(config), c.start(config)
 		c.connect(full, writer)

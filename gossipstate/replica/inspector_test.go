@@ -43,7 +43,7 @@ func (i *inspection) passed(from, author peer.ID, messages int) int {
 }
 
 func TestMessagesOfEstablishedOwnersPassWhateverNewOwnersSend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // no time passes
+	synctest.Test(t, func(t *testing.T) { // the bubble stops the clock, so the rate limits do not refill
 		i := inspect(t)
 		for range 2 * peerFraction { // enough peers to exceed the shared limit
 			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newOwnerBurst)
@@ -54,7 +54,7 @@ func TestMessagesOfEstablishedOwnersPassWhateverNewOwnersSend(t *testing.T) {
 }
 
 // Gossipsub sends its subscriptions only once.
-func TestANewOwnerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
+func TestSubscriptionsOfANewOwnerHaveTheirOwnRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := inspect(t)
 		for range 2 * peerFraction {
@@ -70,7 +70,7 @@ func TestANewOwnerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
 	})
 }
 
-func TestOnePeerUsesNoMoreThanItsPart(t *testing.T) {
+func TestOnePeerGetsOnlyItsShareOfTheNewOwnerRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := inspect(t)
 		require.Equal(t, newOwnerBurst/peerFraction, i.passed(i.newcomer, i.friend, newOwnerBurst), "of what a friend wrote")
@@ -81,7 +81,7 @@ func TestOnePeerUsesNoMoreThanItsPart(t *testing.T) {
 	})
 }
 
-func TestNothingPassesOfOwnersThatWouldNotBeTakenIn(t *testing.T) {
+func TestInspectorDropsMessagesOfOwnersThatWouldNotBeAdmitted(t *testing.T) {
 	i := inspect(t)
 	stranger := PeerOf(newAuthor(t).id)
 	require.Equal(t, 1, i.passed(i.friend, stranger, 1))

@@ -14,12 +14,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// forgettingSoon has owners forgotten after a minute, and so their keys adopted after half of that.
+// forgettingSoon makes a node forget owners after a minute, and so adopt their keys after half of that.
 func forgettingSoon() nodeOption {
 	return withConfig(func(c *Config) { c.Liveness.ForgetAfter = time.Minute })
 }
 
-// withoutKeeping has the node adopt nothing, so that shared keys go with their writer.
+// withoutKeeping turns adoption off, so that shared keys are dropped with their writer.
 func withoutKeeping() nodeOption { return withConfig(func(c *Config) { c.Keep = false }) }
 
 func TestASharedKeyOutlivesItsWriterAndItsKeeper(t *testing.T) {
@@ -72,7 +72,7 @@ func TestASharedKeyOutlivesItsWriterAndItsKeeper(t *testing.T) {
 	})
 }
 
-func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
+func TestUnadoptedKeyIsAtRiskAndThenDeletedWithCauseForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newOpenCluster(t)
 		var log bytes.Buffer
@@ -123,7 +123,7 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 	})
 }
 
-func TestAKeyThatWentWhileTheNodeWasDownHasItsCauseToo(t *testing.T) {
+func TestKeyForgottenWhileTheNodeWasDownHasCauseForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, writer, _ := silent(t, newOpenCluster(t), time.Hour)
 		history, err := n.topic(t).History(t.Context(), "shape", "")
@@ -152,7 +152,7 @@ func TestAnAdoptedKeyStillExpires(t *testing.T) {
 	})
 }
 
-func TestForgettingCountsOrKeepsSharedKeysAndRevokingRemovesTheCopies(t *testing.T) {
+func TestForgetKeepsOrRemovesSharedKeysAndRevokeRemovesAdoptedCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		authority, members := c.admitted(3)

@@ -15,17 +15,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// server answers the sessions of a node by hand with what authors wrote.
+// server is a scripted peer that answers a node's sync sessions with the state of authors.
 type server struct {
 	*rawPeer
 	authors []*author
-	frames  int // of updates on "main" in each session; then it breaks off
+	frames  int // update frames on "main" after which it aborts each session
 	lie     func(u *wire.Update)
 	hold    <-chan struct{} // if not nil, sessions wait until it is closed
 
-	mu    sync.Mutex // of what follows
+	mu    sync.Mutex // guards the fields below
 	main  int        // bytes of the entries that were sent on "main"
-	pulls int        // sessions in which the node asked by name, without showing what it holds
+	pulls int        // sessions in which the node requested named owners without listing its items
 }
 
 func (v *server) sent() int {
@@ -76,7 +76,7 @@ func (v *server) serveTo(n *node) {
 	})
 }
 
-// lackedBy is what to send to a node that has items.
+// lackedBy returns the wants of a node that holds items.
 func (v *server) lackedBy(items []wire.Item) (wants []wire.Want) {
 	for _, a := range v.authors {
 		w := wire.Want{Owner: a.id}
@@ -88,7 +88,7 @@ func (v *server) lackedBy(items []wire.Item) (wants []wire.Want) {
 	return wants
 }
 
-// answer sends the updates of wants, and breaks off with false when no frames are left.
+// answer sends the updates for wants. It returns false if it has run out of frames and aborted the session.
 func (v *server) answer(s *rawStream, topic string, wants []wire.Want, left *int) bool {
 	for _, w := range wants {
 		i := slices.IndexFunc(v.authors, func(a *author) bool { return a.id == w.Owner })
@@ -106,10 +106,11 @@ func (v *server) answer(s *rawStream, topic string, wants []wire.Want, left *int
 	return true
 }
 
-// prepare counts an update that is to be sent and makes it lie; false, after the stream was reset, when it is one too many.
+// prepare counts an update that is about to be sent, and applies lie to it. If no frames are left, it resets the stream
+// and returns false.
 func (v *server) prepare(s *rawStream, u *wire.Update, left *int) bool {
 	if *left == 0 {
-		time.Sleep(100 * time.Millisecond) // what was sent arrives
+		time.Sleep(100 * time.Millisecond) // let the frames already sent arrive
 		_ = s.Reset()
 		return false
 	}
@@ -125,7 +126,7 @@ func (v *server) prepare(s *rawStream, u *wire.Update, left *int) bool {
 	return true
 }
 
-// large is an owner of nearly 1 MiB.
+// large returns an owner with nearly 1 MiB of state.
 func large(t *testing.T) *author {
 	a := newAuthor(t)
 	for i := range 15 {
@@ -138,7 +139,7 @@ func (c *cluster) server(frames int, authors ...*author) *server {
 	return &server{rawPeer: c.raw(), authors: authors, frames: frames}
 }
 
-func TestALargeOwnerResumesAtEveryFrame(t *testing.T) {
+func TestLargeTransferResumesAfterEveryFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, a := c.start(withoutRumors()), large(t)
@@ -151,7 +152,7 @@ func TestALargeOwnerResumesAtEveryFrame(t *testing.T) {
 	})
 }
 
-func TestALargeOwnerResumesFromAnotherPeerAlthoughItMovedOn(t *testing.T) {
+func TestLargeTransferResumesFromAnotherPeerAfterTheOwnerWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start(withoutRumors())
@@ -175,7 +176,7 @@ func TestALargeOwnerResumesFromAnotherPeerAlthoughItMovedOn(t *testing.T) {
 				n.inLoop(t, func(tb *loop) { begun = tb.topics["main"].State.Staged(a.id, first.id) != nil })
 				return begun && first.sent() > (cut-1)*3*wire.MaxValue
 			})
-			time.Sleep(80 * time.Millisecond) // what was sent arrives
+			time.Sleep(80 * time.Millisecond) // let the frames already sent arrive
 			require.NoError(t, first.host.Close())
 			time.Sleep(200 * time.Millisecond)
 			later.set(t, "~/new", "x")
@@ -190,7 +191,7 @@ func TestALargeOwnerResumesFromAnotherPeerAlthoughItMovedOn(t *testing.T) {
 	})
 }
 
-func TestALargeOwnerComesInSpiteOfALiar(t *testing.T) {
+func TestLargeTransferCompletesDespiteAPeerThatForgesParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, a := c.start(withoutRumors()), large(t)

@@ -19,7 +19,7 @@ func TestTheLargestOwnersReachAJoinerWithoutRumors(t *testing.T) {
 		c := newCluster(t)
 		heavy, many := c.start(withoutRumors()), c.start(withoutRumors())
 		c.connect(many, heavy)
-		// Keys count: 16 x (8 + 64 KiB - 8) is 1 MiB to the byte.
+		// Keys count towards the quota: 16 x (8 + 64 KiB - 8) is exactly 1 MiB.
 		for i := range 16 {
 			_, err := heavy.topic(t).Set(t.Context(), fmt.Sprintf("large/%02d", i), bytes.Repeat([]byte{byte(i)}, wire.MaxValue-8), WriteOptions{})
 			require.NoError(t, err)
@@ -45,7 +45,7 @@ func TestTheLargestOwnersReachAJoinerWithoutRumors(t *testing.T) {
 	})
 }
 
-// 66 owners at their limit are 66 MiB: five sessions' worth.
+// 66 owners at their limit are 66 MiB, which takes five sessions.
 func TestALargeTopicReachesAJoiner(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes some seconds")
@@ -74,7 +74,7 @@ func TestALargeTopicReachesAJoiner(t *testing.T) {
 	})
 }
 
-// A transfer that is cut goes on where it was: what an owner's copy took is not sent again.
+// An interrupted transfer resumes where it stopped: the copies that were already applied are not sent again.
 func TestACutTransferResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const owners, perOwner = 40, 100_000 // bytes
@@ -110,7 +110,7 @@ func TestACutTransferResumes(t *testing.T) {
 		}
 		require.GreaterOrEqual(t, cuts, 2)
 		within(t, 5*time.Second, "both hold the same", func() bool { return c.equal(joiner, source) })
-		perCut := 3 * perOwner // what was on its way, and the lists
+		perCut := 3 * perOwner // allow for the data in flight and the item lists
 		require.Less(t, joiner.count(CountSyncBytes, "in"), uint64(owners*perOwner+cuts*perCut))
 	})
 }

@@ -72,7 +72,7 @@ func TestFollowYieldsWholeCommitsAndEndsWithTheLatest(t *testing.T) {
 	})
 }
 
-func TestAWriteRuleNarrowsWhoContributes(t *testing.T) {
+func TestWriteRuleLimitsTheContributorsToALayer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		key, _, err := crypto.GenerateEd25519Key(rand.Reader)
 		require.NoError(t, err)

@@ -18,7 +18,7 @@ func (c *cluster) line(nodes ...*node) {
 	}
 }
 
-func TestANodeThatLeavesHasLeftEverywhere(t *testing.T) {
+func TestAllMembersSeeALeavingNodeAsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		leaver := c.start(withoutRumors())
@@ -28,7 +28,7 @@ func TestANodeThatLeavesHasLeftEverywhere(t *testing.T) {
 		start := time.Now()
 		require.NoError(t, leaver.Leave(t.Context()))
 		require.Less(t, time.Since(start), policy.LeaveTimeout)
-		leaver.crash() // nothing that is still on its way arrives
+		leaver.crash() // drop any packets still in flight
 		require.Equal(t, "left", others[0].status(t, leaver), "its one peer has it for sure")
 		within(t, 10*time.Second, "it has left for all", func() bool {
 			for _, n := range others {
@@ -38,7 +38,7 @@ func TestANodeThatLeavesHasLeftEverywhere(t *testing.T) {
 			}
 			return true
 		})
-		time.Sleep(30 * time.Second) // as long as the silent are given
+		time.Sleep(30 * time.Second) // long enough for a silent member to be declared dead
 		for _, n := range others {
 			require.Equal(t, "left", n.status(t, leaver))
 			require.Zero(t, n.count(CountTransition, "dead"))
@@ -46,7 +46,7 @@ func TestANodeThatLeavesHasLeftEverywhere(t *testing.T) {
 	})
 }
 
-func TestWhoLeftAndStartsAgainIsAliveToItselfBeforeItMeetsAnybody(t *testing.T) {
+func TestNodeRestartedAfterLeaveListsItselfAliveWithoutPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -65,24 +65,25 @@ func TestWhoLeftAndStartsAgainIsAliveToItselfBeforeItMeetsAnybody(t *testing.T) 
 	})
 }
 
-func TestLeavingEndsASuspicionOfDeathAndDeathItself(t *testing.T) {
+func TestLeaveOverridesSuspectAndDeadStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, leaver := c.start(), c.start(), c.start()
 		c.line(a, b, leaver)
-		time.Sleep(5 * time.Second) // beats run
+		time.Sleep(5 * time.Second) // let the beat streams start
 		c.partition(func(index int) int { return index / 2 })
 		within(t, 30*time.Second, "it is dead", func() bool { return a.status(t, leaver) == "dead" && b.status(t, leaver) == "dead" })
 		require.Error(t, leaver.Leave(t.Context()), "nobody could be told")
 		c.partition(nil)
-		time.Sleep(40 * time.Second) // the connection has been given up
+		time.Sleep(40 * time.Second) // the connection times out
 		c.connect(leaver, b)
 		within(t, 5*time.Second, "it has left", func() bool { return a.status(t, leaver) == "left" && b.status(t, leaver) == "left" })
 	})
 }
 
-// Cut off, it dies for all by their quorum. Then it leaves in the same generation, and that is what stays of it.
-func TestWhoAQuorumHasDeadHasLeftOnceItSaysSo(t *testing.T) {
+// A partitioned node is declared dead by a quorum. It then leaves in the same generation, and its final status must be
+// left.
+func TestMemberDeclaredDeadByAQuorumBecomesLeftWhenItLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.ring(6)
@@ -94,7 +95,7 @@ func TestWhoAQuorumHasDeadHasLeftOnceItSaysSo(t *testing.T) {
 		require.Error(t, leaver.Leave(t.Context()), "nobody could be told")
 		require.Empty(t, leaver.accused(t), "who leaves accuses nobody")
 		c.partition(nil)
-		time.Sleep(40 * time.Second) // the connections have been given up
+		time.Sleep(40 * time.Second) // the connections time out
 		c.connect(leaver, others[0])
 		within(t, 5*time.Second, "it has left", func() bool {
 			for _, n := range others {

@@ -55,7 +55,8 @@ func TestAnOverwrittenValueStaysWhileAHolderCannotStore(t *testing.T) {
 	})
 }
 
-// Nobody waits for a follower, so it gets each writer's withdrawal together with that writer's new value.
+// Writers do not wait for a follower before they withdraw, so it gets each writer's withdrawal together with that
+// writer's new value.
 func TestAFollowerThatWasCutOffSeesNoOverwriteAsADelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-func TestPagesAddUpToTheList(t *testing.T) {
+func TestPaginatedListEqualsTheFullList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(3)

@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// quietly is what a node does that is to cost little: slow beats to a quorum of neighbours.
+// quietly configures a low-traffic node, which sends slow beats to only three neighbours.
 func quietly(cfg *Config) {
 	cfg.Liveness.BeatInterval = 3 * time.Second
 	cfg.Liveness.BeatBudget = 32
@@ -21,7 +21,7 @@ func quietly(cfg *Config) {
 	cfg.AntiEntropy = time.Minute
 }
 
-// mesh starts n nodes of which all are connected, and waits until they agree and all but a few are watched.
+// mesh starts n fully connected nodes, and waits until they have converged and nearly all are monitored.
 func (c *cluster) mesh(n int, options ...nodeOption) []*node {
 	var nodes []*node
 	for range n {
@@ -36,7 +36,7 @@ func (c *cluster) mesh(n int, options ...nodeOption) []*node {
 	return nodes
 }
 
-// neighboursOf is how many beat streams n has.
+// neighboursOf returns the number of n's beat streams.
 func neighboursOf(t *testing.T, n *node) int {
 	t.Helper()
 	count := 0
@@ -44,7 +44,7 @@ func neighboursOf(t *testing.T, n *node) int {
 	return count
 }
 
-func TestQuietNodesWatchEachOtherByFewAndStillFindTheDead(t *testing.T) {
+func TestQuietNodesDetectACrashWithFewNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(12, withConfig(quietly))
@@ -66,13 +66,13 @@ func TestQuietNodesWatchEachOtherByFewAndStillFindTheDead(t *testing.T) {
 	})
 }
 
-func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
+func TestEarlyNodesDropExcessNeighbours(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		const wanted = 3
 		few := withConfig(func(c *Config) { c.Neighbours = wanted })
 		var nodes []*node
-		for range 12 { // each opens as many as it wants
+		for range 12 { // each new node opens as many beat streams as it wants
 			n := c.start(few)
 			for _, other := range nodes {
 				c.connect(n, other)
@@ -87,7 +87,7 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 			return all
 		}
 		require.Greater(t, crowded(), 4)
-		unsettled := func(n *node) (is bool) { // it lacks one, or has two too many and could give one up
+		unsettled := func(n *node) (is bool) { // it has too few neighbours, or two too many and could drop one
 			n.inLoop(t, func(tb *loop) {
 				opened := tb.view.Peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Outbound })
 				is = tb.view.Peers.Neighbours(nil) < wanted || tb.view.Peers.Neighbours(nil) > wanted+1 && opened > 0
@@ -106,8 +106,9 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 	})
 }
 
-// The hub has twice the neighbours that it wants. It gives each of the later ones up, sees it come back, and leaves it in peace.
-func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
+// The hub has twice as many neighbours as it wants. It drops each of the later ones once, and keeps it when it
+// reconnects.
+func TestHubKeepsNeighboursThatHaveNoOtherPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		hub := c.start()
@@ -154,9 +155,9 @@ func TestAQuietNodeAmongOthersIsJudgedByItsOwnInterval(t *testing.T) {
 	})
 }
 
-func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
+func TestIdleLoopWakesOnlyForBeatsAndDueWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const into = 50 * time.Millisecond // an interval: all beats have come
+		const into = 50 * time.Millisecond // offset into a beat interval by which all beats have arrived
 		c := newCluster(t)
 		nodes := c.mesh(3)
 		var onBeat time.Time
@@ -194,7 +195,7 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 	})
 }
 
-// What is due together costs one waking for all.
+// Aligned beats let one wakeup serve all streams.
 func TestBeatsAreDueAtWholeMultiplesOfTheInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -212,7 +213,8 @@ func TestBeatsAreDueAtWholeMultiplesOfTheInterval(t *testing.T) {
 	})
 }
 
-// One of two neighbours waits for the other's beat to answer it. Whatever their clocks say, each hears every beat of the other.
+// One of two neighbours delays its beat to send it in reply to the other's. Each must receive every beat at any clock
+// offset.
 func TestNeighboursHearEveryBeatHoweverTheirClocksDiffer(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Millisecond, 20 * time.Millisecond, 200 * time.Millisecond, 650 * time.Millisecond, 699 * time.Millisecond} {
 		t.Run(ahead.String(), func(t *testing.T) {

@@ -23,7 +23,7 @@ func (n *node) large(t *testing.T, prefix string, count int) {
 	}
 }
 
-// swallow gives the node the state of an owner.
+// swallow applies a's state on members and main to the node.
 func (n *node) swallow(t *testing.T, a *author) {
 	t.Helper()
 	for _, topic := range []string{"members", "main"} {
@@ -39,7 +39,7 @@ func (n *node) holds(t *testing.T, a *author) (held bool) {
 	return held
 }
 
-func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing.T) {
+func TestOwnerFloodEvictsNoEstablishedOwnerAndIsSoonForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		small := withConfig(func(c *Config) { c.MaxMemory = 4 << 20 })
@@ -78,7 +78,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 			}
 		})
 
-		time.Sleep(7 * time.Minute) // the flood has no beats
+		time.Sleep(7 * time.Minute) // the flood's owners send no beats
 		n.inLoop(t, func(tb *loop) {
 			for _, item := range tb.view.Members().State.Items() {
 				require.Contains(t, []gossipstate.ID{n.self, old.self}, item.Owner, "the rest of the flood is evicted too")
@@ -87,12 +87,12 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 	})
 }
 
-func TestAFloodThatSaysItIsOldTakesNobodyWithIt(t *testing.T) {
+func TestOwnerFloodWithAFalseAgeEvictsNoOtherOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start(withConfig(func(c *Config) { c.MaxMemory = 4 << 20 }))
 		dead := newAuthor(t)
-		for range 2 { // it lives for ten minutes
+		for range 2 { // the owner stays alive for ten minutes
 			dead.set(t, "~/k", "v")
 			dead.write(t, "members")
 			n.swallow(t, dead)
@@ -124,7 +124,7 @@ func (n *node) receiveAged(t *testing.T, a *author, age time.Duration) {
 }
 
 // Nodes admit different parts of a flood, and fetch each other's parts once an eviction has freed memory.
-func TestRestOfAnEvictedFloodGetsNoNewWait(t *testing.T) {
+func TestLateOwnersOfAnEvictedFloodAreEvictedWithoutANewDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start(withConfig(func(c *Config) { c.MaxMemory = 4 << 20 }))
 		time.Sleep(time.Second)
@@ -150,7 +150,7 @@ func TestRestOfAnEvictedFloodGetsNoNewWait(t *testing.T) {
 	})
 }
 
-func TestANodeThatStartsAgainKeepsOwnersWhoAreAsleep(t *testing.T) {
+func TestRestartedNodeDoesNotEvictSilentEstablishedOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -170,7 +170,7 @@ func TestANodeThatStartsAgainKeepsOwnersWhoAreAsleep(t *testing.T) {
 	})
 }
 
-func TestANodeThatStartsAgainForgetsAFloodAsSoonAsOthers(t *testing.T) {
+func TestRestartDoesNotDelayForgettingAnOwnerFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -222,7 +222,7 @@ func TestTrustedNetworkKeepsMembersForABackgroundPeriod(t *testing.T) {
 	})
 }
 
-func TestWhoWasForgottenByOneSideIsOfferedOnceInARound(t *testing.T) {
+func TestOwnerForgottenByOnePeerCausesNoExtraSyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
@@ -235,12 +235,12 @@ func TestWhoWasForgottenByOneSideIsOfferedOnceInARound(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		before := a.count(CountSync, "equal")
 		time.Sleep(10 * time.Minute)
-		shortest := a.cfg.AntiEntropy * 3 / 4 // the pause between rounds is random
+		shortest := a.cfg.AntiEntropy * 3 / 4 // the interval between periodic syncs has jitter
 		require.LessOrEqual(t, a.count(CountSync, "equal")-before, uint64(10*time.Minute/shortest))
 	})
 }
 
-func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
+func TestOwnersRejectedByAFullNodeAreNotResentRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		small := withConfig(func(c *Config) { c.MaxMemory = 4 << 20 })
@@ -251,7 +251,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 		time.Sleep(time.Minute)
 		a.opened(t)
 		b.opened(t)
-		for i := range 1200 { // half of them fill a node
+		for i := range 1200 { // half of these owners fill one node's budget
 			n := a
 			if i%2 == 0 {
 				n = b
@@ -276,7 +276,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 	})
 }
 
-func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
+func TestMemberWhoseDescriptionGrowsStaysAliveOnAFullNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		full, other := c.start(), c.start()
@@ -297,7 +297,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 	})
 }
 
-func TestAChangeThatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
+func TestChangeRejectedByAFullNodeIsNotResentRepeatedly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		full := c.start(withConfig(func(c *Config) { c.MaxMemory = 4 << 20 }), withoutRumors())

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// A host that is on two networks, as a shared bootstrap node may be, is no bridge between them.
+// A host that is on two networks, such as a shared bootstrap node, must not pass state between them.
 func TestTwoNetworksOnOneHostExchangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -48,7 +48,7 @@ func TestAnUpdateOfAnotherNetworkIsRefused(t *testing.T) {
 		n := c.start(withNetwork("blue"))
 		p := c.raw()
 		p.on = "blue"
-		p.author = authorOf(t, p.key, "red") // signs for the network "red", speaks the protocols of "blue"
+		p.author = authorOf(t, p.key, "red") // it signs for the network "red", but uses the protocols of "blue"
 		p.set(t, "color", "red")
 		c.dial(p.host, n.host)
 		p.push(n, "members", p.update("members")).isReset(5 * time.Second)

@@ -12,13 +12,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
-// Receivers take policy.RumorRate rumors a second of one owner: a node that writes faster says more at a time, not more often.
-func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
+// Receivers accept policy.RumorRate rumors a second from one owner, so a node that writes faster must batch its
+// changes.
+func TestWriteBurstIsBatchedWithinTheReceiversRateLimit(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		writes int
-		pause  time.Duration // after each hundred
-		value  int           // bytes
+		pause  time.Duration // after every hundred writes
+		value  int           // size of each value, in bytes
 	}{
 		{"all at once", 10_000, 0, 4},
 		{"over ten seconds", 10_000, 100 * time.Millisecond, 4},
@@ -30,7 +31,7 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 				n, near, far := cluster.start(), cluster.start(), cluster.start()
 				cluster.line(n, near, far)
 				within(t, 5*time.Second, "all agree", func() bool { return cluster.equal(n, near, far) })
-				time.Sleep(3 * time.Second) // in the mesh
+				time.Sleep(3 * time.Second) // let the gossipsub mesh form
 				before, start := n.published(), time.Now()
 				for i := range c.writes {
 					_, err := n.topic(t).Set(t.Context(), fmt.Sprintf("k/%d", i%400), fmt.Appendf(nil, "%0*d", c.value, i), WriteOptions{})
@@ -54,7 +55,7 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 	}
 }
 
-func TestALimitIsToldBeforeAnythingHappens(t *testing.T) {
+func TestWriteOverALimitFailsWithoutEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()

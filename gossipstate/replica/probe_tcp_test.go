@@ -29,7 +29,7 @@ func newProber(t *testing.T) (*probe.Prober, host.Host) {
 	return &probe.Prober{Host: h, Rule: dialRule(h, &Config{}), Timeout: time.Minute}, h // long enough for a busy machine
 }
 
-func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
+func TestTCPProbeReportsReachedOrRefused(t *testing.T) {
 	r, _ := newProber(t)
 	_, other := newProber(t)
 	addrs := other.Addrs()
@@ -48,7 +48,7 @@ func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
 }
 
 // The kernel closes the sockets of a killed process one at a time, so an immediate redial may find the port still open.
-func TestAPortThatClosesDuringTheHandshakeRefuses(t *testing.T) {
+func TestPortThatClosesDuringTheHandshakeCountsAsRefused(t *testing.T) {
 	r, _ := newProber(t)
 	dying, err := manet.Listen(multiaddr.StringCast("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
@@ -73,7 +73,7 @@ func (forbidding) InterceptSecured(network.Direction, peer.ID, network.ConnMulti
 }
 func (forbidding) InterceptUpgraded(network.Conn) (bool, control.DisconnectReason) { return true, 0 }
 
-func TestTheGaterOfTheHostIsAsked(t *testing.T) {
+func TestAddressesThatTheGaterForbidsAreNotDialled(t *testing.T) {
 	r, own := newProber(t)
 	r.Rule = dialRule(own, &Config{Gater: forbidding{}})
 	_, other := newProber(t)
@@ -93,7 +93,7 @@ func TestAPeerIsLookedForAtTheRelaysThatAreConnected(t *testing.T) {
 }
 
 // A peer that listens on all interfaces advertises its loopback address. With the same port, that address leads to this node.
-func TestOwnAddressesOfTheHostLeadToNoPeer(t *testing.T) {
+func TestHostsOwnAddressesAreNotDialled(t *testing.T) {
 	r, own := newProber(t)
 	elsewhere := multiaddr.StringCast("/ip4/192.0.2.1/tcp/1")
 	require.NotEmpty(t, own.Addrs())

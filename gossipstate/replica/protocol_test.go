@@ -14,9 +14,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
-// PROTOCOL.md names what other implementations must make alike: names, the peer id of an owner, the id of a message.
+// These tests check the values in PROTOCOL.md that other implementations must match: names, peer IDs and message IDs.
 
-func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
+func TestProtocolDocumentNamesMatchTheCode(t *testing.T) {
 	shows := protocolShows(t)
 	const network = "<network>"
 	shows("`" + GossipTopic(network, "<topic>") + "`")
@@ -32,7 +32,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	}
 }
 
-func TestThePeerAndMessageIDsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
+func TestProtocolDocumentPeerAndMessageIDsMatchTheCode(t *testing.T) {
 	shows := protocolShows(t)
 	alice, rumor := rumorOfTheVectors(t)
 	p := PeerOf(alice)
@@ -46,7 +46,7 @@ func TestThePeerAndMessageIDsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	shows("id = " + hex.EncodeToString([]byte(id)))
 }
 
-// protocolShows gives a check that PROTOCOL.md holds a text. It does not print the page on failure.
+// protocolShows returns a function that requires PROTOCOL.md to contain a text. It does not print the file on failure.
 func protocolShows(t *testing.T) func(text string) {
 	t.Helper()
 	b, err := os.ReadFile("../PROTOCOL.md")
@@ -59,7 +59,7 @@ func protocolShows(t *testing.T) func(text string) {
 
 type rumorVector struct{ Name, Network, Topic, Hex string }
 
-// rumorOfTheVectors is the golden vector of a rumor, and the owner who published it.
+// rumorOfTheVectors returns the golden vector of a rumor, and the owner that published it.
 func rumorOfTheVectors(t *testing.T) (alice gossipstate.ID, rumor rumorVector) {
 	t.Helper()
 	b, err := os.ReadFile("../testdata/vectors.json")

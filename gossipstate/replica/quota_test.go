@@ -35,7 +35,7 @@ func TestNearingTheQuotaIsReportedUntilKeysAreDeleted(t *testing.T) {
 	})
 }
 
-func TestExpendableKeysGiveWayInOrderAndOnlyWhenThatHelps(t *testing.T) {
+func TestExpendableKeysAreDeletedInOrderAndOnlyIfThatFreesEnough(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start()
 		n.large(t, "~/first/", 2)

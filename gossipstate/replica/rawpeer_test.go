@@ -25,7 +25,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// author is an identity that signs state by hand, true or not.
+// author is an identity whose state a test signs directly, so that the state may be valid or not.
 type author struct {
 	key    crypto.PrivKey
 	id     gossipstate.ID
@@ -68,29 +68,29 @@ func (a *author) write(t *testing.T, topic string, mutations ...gossipstate.Muta
 	a.states[topic].Install(p)
 }
 
-// set is write of one key on "main".
+// set writes one key on "main".
 func (a *author) set(t *testing.T, key, value string) {
 	t.Helper()
 	a.write(t, "main", gossipstate.Mutation{Key: key, Value: []byte(value)})
 }
 
-// updates bring one who holds the version to the author's state.
+// updates returns the updates that bring a replica from the given version to the author's current state.
 func (a *author) updates(topic string, from gossipstate.Version) []wire.Update {
 	return a.states[topic].Updates(wire.Want{Owner: a.id, Version: from}, wire.MaxFrame-1024)
 }
 
 func (a *author) update(topic string) wire.Update { return a.updates(topic, 0)[0] }
 
-// rawPeer is a libp2p host without a replica, that speaks the protocols by hand.
+// rawPeer is a libp2p host without a replica, whose frames the test writes directly.
 type rawPeer struct {
 	*author
 	t     *testing.T
 	host  host.Host
 	on    string // network whose protocols it speaks
 	seqno uint64
-	rpc   network.Stream // of gossipsub, to the one node that it gossips with
+	rpc   network.Stream // the gossipsub stream to its only gossip peer
 
-	serving sync.WaitGroup // streams that are answered
+	serving sync.WaitGroup // stream handlers that are running
 }
 
 // raw adds a peer on the cluster's network.
@@ -114,7 +114,7 @@ func (p *rawPeer) stream(n *node, name string) *rawStream {
 	return &rawStream{t: p.t, Stream: s, r: msgio.NewVarintReaderSize(s, wire.MaxFrame), w: msgio.NewVarintWriter(s)}
 }
 
-// greeted is a sync stream on which both sides have said hello.
+// greeted returns a sync stream on which the hellos have been exchanged.
 func (p *rawPeer) greeted(n *node) *rawStream {
 	p.t.Helper()
 	s := p.stream(n, "sync")
@@ -123,7 +123,7 @@ func (p *rawPeer) greeted(n *node) *rawStream {
 	return s
 }
 
-// push gives n updates of a topic, which it was made to ask for.
+// push makes n request updates on a topic, and then sends them.
 func (p *rawPeer) push(n *node, topic string, updates ...wire.Update) *rawStream {
 	p.t.Helper()
 	var owners []gossipstate.ID
@@ -137,7 +137,8 @@ func (p *rawPeer) push(n *node, topic string, updates ...wire.Update) *rawStream
 	return s
 }
 
-// exchange is a sync stream on which it is the peer's turn to send updates of a topic, of owners whose newest state it claims to have.
+// exchange returns a sync stream on which n is waiting for updates, because the peer has claimed newer states of owners
+// on the topic.
 func (p *rawPeer) exchange(n *node, topic string, owners ...gossipstate.ID) *rawStream {
 	p.t.Helper()
 	s := p.greeted(n)
@@ -152,7 +153,7 @@ func (p *rawPeer) exchange(n *node, topic string, owners ...gossipstate.ID) *raw
 	return s
 }
 
-// join makes the peer a member that n knows and holds on "main".
+// join sends the peer's state on "members" and "main" to n, which makes the peer a member.
 func (p *rawPeer) join(n *node) {
 	p.t.Helper()
 	for _, topic := range []string{"members", "main"} {
@@ -173,10 +174,10 @@ type rawStream struct {
 
 func (s *rawStream) send(f *wire.SyncFrame) { s.sendBytes(wire.MarshalSyncFrame(f)) }
 
-// sendBytes sends one frame; when the other side has reset the stream, nothing.
+// sendBytes sends one frame. It ignores errors, because the other side may have reset the stream.
 func (s *rawStream) sendBytes(b []byte) { _ = s.w.WriteMsg(b) }
 
-// receive is the next frame of a sync stream; the zero frame when the stream has ended.
+// receive returns the next frame of a sync stream, or the zero frame if the stream has ended.
 func (s *rawStream) receive() wire.SyncFrame {
 	s.t.Helper()
 	b, err := s.r.ReadMsg()
@@ -196,18 +197,18 @@ func (s *rawStream) isReset(limit time.Duration) {
 	require.ErrorIs(s.t, err, network.ErrReset)
 }
 
-// wantEverything asks for all that n itself wrote on "main".
+// wantEverything returns a frame that requests n's own state on "main".
 func wantEverything(n *node) *wire.SyncFrame {
 	return &wire.SyncFrame{Wants: &wire.SyncWants{Topic: "main", Wants: []wire.Want{{Owner: n.self}}}}
 }
 
-// publish sends one gossipsub message of the peer's own by hand, so that no validator of its own is asked.
+// publish sends a gossipsub message from the peer directly to n, bypassing any validator on the peer.
 func (p *rawPeer) publish(n *node, network, topic string, data []byte) {
 	p.t.Helper()
 	p.gossip(n, p.message(network, topic, data))
 }
 
-// message is a gossipsub message as pubsub would make and sign it, with a seqno that counts up.
+// message returns a gossipsub message as pubsub would build it, with the next sequence number.
 func (p *rawPeer) message(network, topic string, data []byte) *pubsubpb.Message {
 	p.seqno++
 	return &pubsubpb.Message{
@@ -215,7 +216,7 @@ func (p *rawPeer) message(network, topic string, data []byte) *pubsubpb.Message 
 	}
 }
 
-// gossip signs messages that are not yet and sends them to n.
+// gossip signs the messages that are unsigned, and sends all of them to n.
 func (p *rawPeer) gossip(n *node, messages ...*pubsubpb.Message) {
 	p.t.Helper()
 	for _, m := range messages {

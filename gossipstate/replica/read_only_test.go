@@ -73,7 +73,7 @@ func TestTheKeysOfAReadOnlyMemberAreIgnored(t *testing.T) {
 	})
 }
 
-func TestAReadOnlyMemberNeitherKeepsNorConfirms(t *testing.T) {
+func TestReadOnlyMemberNeitherAdoptsKeysNorConfirmsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(2)
@@ -96,7 +96,7 @@ func TestAReadOnlyMemberNeitherKeepsNorConfirms(t *testing.T) {
 	})
 }
 
-func TestAccusationsOfReadOnlyMembersSuspectNobody(t *testing.T) {
+func TestAccusationsByReadOnlyMembersAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(1 + liveness.MaxQuorum)

@@ -15,7 +15,7 @@ const CauseRecovered Cause = "recovered"
 // deleted, and of merges that failed, with the label blocked.
 const CountRecovery = "recovery"
 
-// Recovery says whether this node has all its own writes that peers hold.
+// Recovery describes whether this node has all its own writes that peers hold.
 type Recovery struct {
 	// Blocked is why writes that this node had lost cannot be merged into its state: it wraps *gossipstate.QuotaError or ErrNotStored.
 	// Until they are merged, peers that hold them refuse this node's new writes on that topic. The merge is retried every 5 s. Nil when
@@ -26,7 +26,7 @@ type Recovery struct {
 	Holders []peer.ID
 }
 
-// Recovery says whether this node has all its own writes that peers hold.
+// Recovery reports whether this node has all its own writes that peers hold.
 func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
 	err = r.do(ctx, func(t *loop) {
 		recovery = Recovery{Blocked: t.view.RecoveryBlocked(), Holders: peersOf(t.view.UnreachedHolders())}

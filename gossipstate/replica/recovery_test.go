@@ -162,7 +162,7 @@ func TestANodeThatStartsAloneOnAnOldOrEmptyStoreUndoesNothing(t *testing.T) {
 	}
 }
 
-func TestALaterPeerWithANewerCopyHandsItBackToo(t *testing.T) {
+func TestOwnerRecoversAgainFromALaterPeerWithANewerCopy(t *testing.T) {
 	for _, dials := range []string{"the holder", "the owner"} {
 		t.Run(dials+" knows the other's address", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -335,7 +335,7 @@ func TestARestoredAuthorityUndoesNeitherGrantsNorRevocations(t *testing.T) {
 
 		m.bootFrom(old)
 		require.True(t, m.gate.Admits(revoked.host.ID()))
-		granted.reach(m.node) // a stranger to the restored list
+		granted.reach(m.node) // not a member according to the restored list
 		c.agree(m.node, granted)
 		for _, n := range []*node{m.node, granted} {
 			require.True(t, n.gate.Admits(granted.host.ID()))

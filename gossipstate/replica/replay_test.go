@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Captured rumors and updates that come again, whoever sends them, change nothing and cost their owner nothing.
+// Replayed rumors and updates change nothing, whichever peer sends them, and are not charged to their owner.
 func TestReplayedUpdatesChangeNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rumors = 200
@@ -51,14 +51,14 @@ func TestReplayedUpdatesChangeNothing(t *testing.T) {
 			}
 		}()
 		time.Sleep(2 * time.Minute)             // owners withdraw their overwritten values, in rumors that are not replays
-		time.Sleep(time.Minute + 3*time.Second) // pubsub looks once a minute what to forget
+		time.Sleep(time.Minute + 3*time.Second) // pubsub sweeps its cache of seen messages once a minute
 		digest, stale, sent := a.digest(t, "main", owner.id), a.count(CountDropped, "stale"), b.count(CountDropped, "stale")
 
 		thief := c.raw()
 		c.dial(thief.host, a.host)
 		for i, u := range updates {
 			thief.gossip(a, captured[i])
-			thief.publish(a, "test", "main", wire.MarshalUpdate(&u)) // under a name of its own
+			thief.publish(a, "test", "main", wire.MarshalUpdate(&u)) // the same update in a message from the replaying peer
 			time.Sleep(5 * time.Millisecond)
 		}
 		thief.push(a, "main", updates...)
@@ -71,7 +71,7 @@ func TestReplayedUpdatesChangeNothing(t *testing.T) {
 		require.Zero(t, a.count(CountDropped, "over_rate"))
 		require.Equal(t, sent, b.count(CountDropped, "stale"), "none was passed on")
 
-		owner.set(t, "k0", "news") // and the owner is still heard
+		owner.set(t, "k0", "news") // new rumors of the owner are still accepted
 		u, _ := owner.states["main"].Rumor(owner.id, rumors)
 		owner.publish(a, "test", "main", wire.MarshalUpdate(&u))
 		within(t, time.Second, "the news is there", func() bool { return b.get(t, "k0") == "news" })
@@ -79,11 +79,11 @@ func TestReplayedUpdatesChangeNothing(t *testing.T) {
 	})
 }
 
-// captureEnv is for how long TestAReplayedCaptureChangesNothing records, in virtual time; default 20 s:
+// captureEnv sets how long TestAReplayedCaptureChangesNothing records, in virtual time (default 20 s):
 // P2PNODE_TEST_CAPTURE=1h go test -v -run ReplayedCapture ./gossipstate/replica
 const captureEnv = "P2PNODE_TEST_CAPTURE"
 
-// All rumors of a network of 20 come again at ten times their speed, when pubsub has forgotten them.
+// All rumors of a network of 20 nodes are replayed at ten times their speed, after pubsub has forgotten them.
 func TestAReplayedCaptureChangesNothing(t *testing.T) {
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv(captureEnv), "20s"))
 	require.NoError(t, err)
@@ -106,7 +106,7 @@ func TestAReplayedCaptureChangesNothing(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * time.Minute)             // owners withdraw their overwritten values, in rumors that are not replays
-		time.Sleep(time.Minute + 3*time.Second) // pubsub looks once a minute what to forget
+		time.Sleep(time.Minute + 3*time.Second) // pubsub sweeps its cache of seen messages once a minute
 		require.True(t, c.equal(c.nodes...))
 
 		var events atomic.Int64
@@ -121,19 +121,19 @@ func TestAReplayedCaptureChangesNothing(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		events.Store(0) // the snapshots
+		events.Store(0) // do not count the initial snapshots
 		capture, arrived := tap.read()
 		changes := func() uint64 { return c.count(CountApplied, "rumor") + c.count(CountWrites, "applied") }
 		changed, stale, began := changes(), c.count(CountDropped, "stale"), time.Now()
 		for i, m := range capture {
 			time.Sleep(m.at.Sub(capture[0].at)/speed - time.Since(began))
 			to := i % nodes
-			if c.nodes[to].host.ID() == peer.ID(m.From) { // its pubsub would not even show it
+			if c.nodes[to].host.ID() == peer.ID(m.From) { // pubsub drops a node's own messages before validation
 				to = (to + 1) % nodes
 			}
 			thieves[to].gossip(c.nodes[to], m.Message)
 		}
-		time.Sleep(5 * time.Second) // for gossip about them
+		time.Sleep(5 * time.Second) // allow time for any gossip about the replayed messages
 
 		_, since := tap.read()
 		t.Logf("%d rumors of %s replayed: %d messages arrived", len(capture), lasts, since-arrived)
@@ -145,7 +145,7 @@ func TestAReplayedCaptureChangesNothing(t *testing.T) {
 	})
 }
 
-// count is the sum of one counter of all nodes.
+// count returns the sum of one counter over all nodes.
 func (c *cluster) count(name, label string) (sum uint64) {
 	for _, n := range c.nodes {
 		sum += n.count(name, label)
@@ -153,7 +153,7 @@ func (c *cluster) count(name, label string) (sum uint64) {
 	return sum
 }
 
-// wiretap records the pubsub messages that arrive at the nodes which have its option.
+// wiretap records the pubsub messages that arrive at the nodes that were started with its option.
 type wiretap struct {
 	mu      sync.Mutex
 	seen    map[string]bool // by message id
@@ -181,7 +181,7 @@ func (w *wiretap) option(s *nodeSetup) {
 	}))
 }
 
-// read is each message once, oldest first, and how many have arrived, copies included.
+// read returns the distinct messages, oldest first, and the number of arrivals including duplicates.
 func (w *wiretap) read() (capture []tapped, arrived int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

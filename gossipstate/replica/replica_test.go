@@ -53,7 +53,7 @@ func TestADeletedKeyIsGoneEverywhere(t *testing.T) {
 	})
 }
 
-func TestAKilledNodeIsDeadAndALeavingOneHasLeft(t *testing.T) {
+func TestKilledNodeBecomesDeadAndLeavingNodeBecomesLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, d := c.start(), c.start(), c.start()

@@ -13,11 +13,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// restart is one way in which a node goes and comes back with its key.
+// restart describes one way in which a node stops and starts again with the same key.
 type restart struct {
 	storeKept bool
-	end       string // how its peers saw the first life end
-	clock     string // of the second life, against the first
+	end       string // how the first process ends, as its peers see it
+	clock     string // the clock of the second process, relative to the first
 }
 
 func (r restart) String() string {
@@ -28,7 +28,7 @@ func (r restart) String() string {
 	return fmt.Sprintf("store %s, %s, clock %s", kept, r.end, r.clock)
 }
 
-func TestARestartedNodeReplacesItsOldSelf(t *testing.T) {
+func TestRestartedNodeReplacesItsPreviousGeneration(t *testing.T) {
 	for _, kept := range []bool{true, false} {
 		for _, end := range []string{"unnoticed crash", "crash", "leave"} {
 			for _, clock := range []string{"right", "ten years back", "a year ahead"} {
@@ -45,7 +45,7 @@ func (r restart) test(t *testing.T) {
 	if !r.storeKept {
 		second = openStore(t, t.TempDir())
 	}
-	// The generation is made of the clock, which only goes on in here: raise it by hand instead.
+	// Generations derive from the clock, which cannot go back in a bubble, so raise the first generation instead.
 	if r.clock == "ten years back" {
 		raise(t, first, 10*365*24*time.Hour)
 	}
@@ -56,7 +56,7 @@ func (r restart) test(t *testing.T) {
 	c.connect(old, a)
 	c.connect(old, b)
 	old.set(t, "mine", "from the first life")
-	time.Sleep(6 * time.Second) // beats run
+	time.Sleep(6 * time.Second) // let the beat streams start
 	old.set(t, "gone", "soon")
 	_, err := old.topic(t).Delete(t.Context(), "gone", WriteOptions{})
 	require.NoError(t, err)
@@ -104,14 +104,14 @@ func (r restart) test(t *testing.T) {
 	fresh.set(t, "mine", "still writing")
 }
 
-// The peer still holds a connection to the process that was, so it gets no rumors of this one.
-func TestAPeerThatMissedTheCrashHasAllTopicsOfTheNextLifeAtOnce(t *testing.T) {
+// The peer still holds a connection to the crashed process, so it gets no rumors from the new one.
+func TestPeerThatMissedACrashGetsAllTopicsRightAfterTheRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, old := c.start(), c.start()
 		c.connect(old, a)
 		old.set(t, "mine", "from the first life")
-		time.Sleep(3 * time.Second) // beats run
+		time.Sleep(3 * time.Second) // let the beat streams start
 		old.crash()
 		fresh := c.start(withKey(old.key), withFirstSync(5*time.Second))
 		c.connect(fresh, a)
@@ -121,8 +121,9 @@ func TestAPeerThatMissedTheCrashHasAllTopicsOfTheNextLifeAtOnce(t *testing.T) {
 	})
 }
 
-// Everybody accuses the life that was. The next one is alive for all within 5 s, and in the end nobody accuses the old one.
-func TestWhoAQuorumHadDeadIsAliveEverywhereSoonAfterItsRestart(t *testing.T) {
+// All members accuse the crashed process. The new one must be alive everywhere within 5 s, and the accusations must be
+// withdrawn.
+func TestMemberDeclaredDeadIsAliveEverywhereSoonAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := openStore(t, t.TempDir())
 		c := newCluster(t)
@@ -164,7 +165,7 @@ func TestWhoAQuorumHadDeadIsAliveEverywhereSoonAfterItsRestart(t *testing.T) {
 	})
 }
 
-// onlyGeneration says whether nodes hold x at generation g on every topic, alive.
+// onlyGeneration reports whether all nodes list x as alive, and hold it at generation g on every topic.
 func (r restart) onlyGeneration(t *testing.T, x *node, g gossipstate.Generation, nodes ...*node) bool {
 	for _, n := range nodes {
 		if n.member(t, x).Generation != g || n.status(t, x) != "alive" {
@@ -179,7 +180,7 @@ func (r restart) onlyGeneration(t *testing.T, x *node, g gossipstate.Generation,
 	return true
 }
 
-// raise makes st give out generations as if the clock stood ahead by d.
+// raise makes st issue generations as if the clock were ahead by d.
 func raise(t *testing.T, st *store.Store, d time.Duration) {
 	t.Helper()
 	_, err := st.NextGeneration(time.Now().Add(d), 0)

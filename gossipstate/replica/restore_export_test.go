@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// adoptAll has n adopt an export.
+// adoptAll makes n adopt the keys of an export.
 func (n *node) adoptAll(t *testing.T, all []*Snapshot, o AdoptOptions) (Adopted, error) {
 	t.Helper()
 	a := n.Adopt(o)

@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// take reads n events of seq, which is still going on.
+// take returns the first n events of seq, which must not end before that.
 func take(t *testing.T, seq func(func(Event, error) bool), n int) (events []Event) {
 	t.Helper()
 	for e, err := range seq {
@@ -46,7 +46,7 @@ func told(events []Event) (texts []string) {
 	return texts
 }
 
-func TestAReaderThatComesBackGetsWhatItMissed(t *testing.T) {
+func TestResumedWatchGetsTheMissedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -81,7 +81,7 @@ func TestAReaderThatComesBackGetsWhatItMissed(t *testing.T) {
 	})
 }
 
-func TestAReaderThatComesBackTooLateStartsAfresh(t *testing.T) {
+func TestWatchResumedTooLateStartsWithASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
@@ -121,7 +121,7 @@ func TestEventsAreRememberedForMinutes(t *testing.T) {
 	})
 }
 
-func TestWhatIsRememberedForReadersIsBounded(t *testing.T) {
+func TestBufferOfRecentEventsIsBounded(t *testing.T) {
 	var r recent
 	large := &wire.Entry{Key: "k", Value: make([]byte, wire.MaxValue)}
 	for i := range 3 * recentEvents {
@@ -143,7 +143,7 @@ func TestWhatIsRememberedForReadersIsBounded(t *testing.T) {
 	}
 }
 
-// Property: readers that break off and come back at random moments see what a reader sees that stays.
+// Watchers that stop and resume at random moments end up with the same view as one that never stops.
 func TestReadersThatComeAndGoMissNothing(t *testing.T) {
 	rng := newRand(t) // outside the loop, so that the runs differ
 	for run := range max(1, *runs/20) {
@@ -165,7 +165,7 @@ func TestReadersThatComeAndGoMissNothing(t *testing.T) {
 							return
 						}
 						if e.Kind == Synced {
-							v.synced = 0 // once for each time it comes
+							v.synced = 0 // each resumed watch sends its own Synced event
 						}
 						v.take(t, e)
 						if ctx.Err() != nil {
@@ -207,7 +207,7 @@ func TestReadersThatComeAndGoMissNothing(t *testing.T) {
 	}
 }
 
-// A reader that stalls while thousands of updates a second come costs a bounded queue, and nobody else notices.
+// A watcher that stalls during thousands of updates a second uses a bounded queue, and does not delay the others.
 func TestAStalledReaderDisturbsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys, batch, rate, seconds = 500, 50, 5000, 10
@@ -272,13 +272,13 @@ func TestAStalledReaderDisturbsNobody(t *testing.T) {
 	})
 }
 
-func TestAnEventTellsWhatBroughtIt(t *testing.T) {
+func TestEventReportsItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
 		c.connect(b, a)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
-		time.Sleep(3 * time.Second) // in the mesh
+		time.Sleep(3 * time.Second) // let the gossipsub mesh form
 		var seen []string
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})

@@ -13,8 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// spoiled starts a node anew, alone, one of whose own records was damaged on disk meanwhile: that of the key "spoiled". Before that it
-// did what do says.
+// spoiled runs do on a new node, stops it, and damages the stored record of its key "spoiled". It then restarts the
+// node without peers.
 func (c *cluster) spoiled(do func(n *node), options ...nodeOption) (*node, *store.Store) {
 	c.t.Helper()
 	dir := c.t.TempDir()
@@ -31,7 +31,7 @@ func (c *cluster) spoiled(do func(n *node), options ...nodeOption) (*node, *stor
 	return again, st
 }
 
-func TestAWriteWithoutPeersKeepsWhatIsSoundOfADamagedCopy(t *testing.T) {
+func TestWriteWithoutPeersKeepsTheIntactEntriesOfADamagedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		other := c.start()
@@ -67,7 +67,7 @@ func TestAWriteWithoutPeersKeepsWhatIsSoundOfADamagedCopy(t *testing.T) {
 	})
 }
 
-func TestAPeerGivesBackADamagedCopyWholeAfterTheNodeHasPublishedItself(t *testing.T) {
+func TestPeerRestoresADamagedCopyEvenAfterTheNodeHasPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		other := c.start()
@@ -87,8 +87,9 @@ func TestAPeerGivesBackADamagedCopyWholeAfterTheNodeHasPublishedItself(t *testin
 	})
 }
 
-// If that waited for the next write, old values would turn up at any time, and beat what others have written since.
-func TestWhatIsSoundOfADamagedCopyIsBackSoonWhenNoPeerHasTheCopy(t *testing.T) {
+// If salvaging waited for the next write, old values could reappear at any time, and beat what others have written
+// since.
+func TestIntactEntriesAreSalvagedSoonIfNoPeerHasTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, _ := c.spoiled(func(n *node) {
@@ -108,7 +109,7 @@ func TestWhatIsSoundOfADamagedCopyIsBackSoonWhenNoPeerHasTheCopy(t *testing.T) {
 	})
 }
 
-func TestAnOlderCopyThatAPeerGivesBackDoesNotUndoWhatWasWrittenSince(t *testing.T) {
+func TestRecoveringAnOlderCopyDoesNotUndoLaterWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		other := c.start()
@@ -134,7 +135,7 @@ func TestAnOlderCopyThatAPeerGivesBackDoesNotUndoWhatWasWrittenSince(t *testing.
 	})
 }
 
-func TestAnAuthorityRevokesAgainWhomAnOlderListThatIsGivenBackGrants(t *testing.T) {
+func TestAuthorityKeepsARevocationAfterRecoveringAnOlderList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		key, dir := newKey(t), t.TempDir()
@@ -160,7 +161,7 @@ func TestAnAuthorityRevokesAgainWhomAnOlderListThatIsGivenBackGrants(t *testing.
 	})
 }
 
-func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
+func TestForgottenNodeSalvagesNoSharedKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newOpenCluster(t)
 		n, st := c.spoiled(func(n *node) {
@@ -180,7 +181,7 @@ func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
 	})
 }
 
-func TestTryingTheDiskAgainLeavesWhatIsSoundOfADamagedCopy(t *testing.T) {
+func TestDiskRetryKeepsTheIntactEntriesOfADamagedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, st := c.spoiled(func(n *node) { n.set(t, "color", "teal") })
@@ -193,7 +194,7 @@ func TestTryingTheDiskAgainLeavesWhatIsSoundOfADamagedCopy(t *testing.T) {
 	})
 }
 
-func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T) {
+func TestDiskRetryRemovesAFailedFirstWriteThatReachedTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())
@@ -215,7 +216,7 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 	})
 }
 
-func TestAnAuthorityToldToBeginAnewKeepsItsListIfAllOfItIsSound(t *testing.T) {
+func TestAuthorityToldToStartOverKeepsAnIntactAccessList(t *testing.T) {
 	for _, test := range []struct {
 		damaged string
 		rules   int

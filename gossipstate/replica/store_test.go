@@ -29,7 +29,7 @@ func flip(t *testing.T, dir, text string) {
 	require.NoError(t, os.WriteFile(path, bytes.ReplaceAll(b, []byte(text), damaged), 0o600))
 }
 
-func TestANodeHasItsStateBackBeforeAnyPeerIsThere(t *testing.T) {
+func TestNodeLoadsItsStateBeforeAnyPeerConnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		dir := t.TempDir()
@@ -56,7 +56,7 @@ func TestANodeHasItsStateBackBeforeAnyPeerIsThere(t *testing.T) {
 	})
 }
 
-// A restart tells others one digest, not everything again.
+// After a restart, a node sends its peers only a new digest, not its entries.
 func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -71,7 +71,7 @@ func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 		require.NoError(t, err)
 		rumors, err := topic.Subscribe()
 		require.NoError(t, err)
-		again := c.start(withKey(n.key), withStore(st), withFirstSync(3*time.Second)) // in vain: the listener has nothing to sync
+		again := c.start(withKey(n.key), withStore(st), withFirstSync(3*time.Second)) // times out: the listener does not sync
 		c.connect(again, listener)
 		m, err := rumors.Next(t.Context())
 		require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestADamagedCopyOfAnotherOwnerIsFetchedAgain(t *testing.T) {
 	})
 }
 
-func TestADamagedOwnCopyIsTakenBackFromPeers(t *testing.T) {
+func TestDamagedOwnCopyIsRecoveredFromPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		dir := t.TempDir()
@@ -147,7 +147,7 @@ func TestADamagedOwnCopyIsTakenBackFromPeers(t *testing.T) {
 	})
 }
 
-func TestANodeAloneWithADamagedCopyWritesAWholeOne(t *testing.T) {
+func TestNodeWithoutPeersRewritesItsDamagedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		dir := t.TempDir()
@@ -170,8 +170,8 @@ func TestANodeAloneWithADamagedCopyWritesAWholeOne(t *testing.T) {
 	})
 }
 
-// A node that lost its store, found nobody at the start and published: its old self comes back with the first peer.
-func TestANodeThatPublishedBeforeItGotItsStateBackTakesItThen(t *testing.T) {
+// A node loses its store, starts without peers and publishes. It must recover its earlier state from the first peer.
+func TestNodeRecoversItsStateEvenAfterPublishing(t *testing.T) {
 	for _, clock := range []string{"right", "ten years back"} {
 		t.Run("clock "+clock, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -195,7 +195,7 @@ func TestANodeThatPublishedBeforeItGotItsStateBackTakesItThen(t *testing.T) {
 					return again.get(t, "mine") == "from the first life" && c.equal(again, other)
 				})
 				time.Sleep(20 * time.Second)
-				again.set(t, "mine", "from the second life") // no conflict with itself
+				again.set(t, "mine", "from the second life") // must not conflict with its recovered write
 				within(t, time.Second, "and is heard", func() bool { return other.get(t, "mine") == "from the second life" })
 				for _, topic := range []string{"members", "main"} {
 					require.Equal(t, again.me(t).Generation, other.digest(t, topic, n.self).Generation)
@@ -205,11 +205,11 @@ func TestANodeThatPublishedBeforeItGotItsStateBackTakesItThen(t *testing.T) {
 	}
 }
 
-// A session that its budget ends may not have come to what this node itself said before.
-func TestANodeWithoutItsStoreWritesNothingBeforeItHasHadAllThatAPeerHas(t *testing.T) {
+// A session that ends at its byte budget may not have reached this node's own earlier state.
+func TestNodeWithoutItsStoreWaitsForACompleteSyncBeforeWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		c.latency = 100 * time.Millisecond // a session takes longer than the look for another process with the key
+		c.latency = 100 * time.Millisecond // a session then takes longer than the check for a duplicate identity
 		full, n := c.start(), c.start()
 		c.connect(n, full)
 		n.set(t, "mine", "from the first life")
@@ -226,7 +226,7 @@ func TestANodeWithoutItsStoreWritesNothingBeforeItHasHadAllThatAPeerHas(t *testi
 		full.inLoop(t, func(tb *loop) { tb.sessionBytes = 100_000 })
 		again := c.start(withKey(n.key), withFirstSync(time.Minute))
 		c.connect(again, full)
-		again.set(t, "size", "42") // as soon as it can be written
+		again.set(t, "size", "42") // blocks until the node is writable
 		within(t, 20*time.Second, "both agree", func() bool { return c.equal(full, again) })
 		require.Equal(t, "from the first life", again.get(t, "mine"))
 	})
@@ -251,8 +251,8 @@ func TestAWriteThatCannotBeStoredHasNoEffect(t *testing.T) {
 	})
 }
 
-// What was beaten while a node was away it withdraws when it is back, before the winner can be forgotten.
-func TestARestartedNodeWithdrawsWhatWasBeatenMeanwhile(t *testing.T) {
+// A returning node withdraws its values that were overwritten meanwhile, before the winner's owner can be forgotten.
+func TestRestartedNodeWithdrawsValuesOverwrittenMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		st := openStore(t, t.TempDir())

@@ -20,7 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// plant gives nodes what an author has signed, on both topics.
+// plant applies the author's state on both topics directly to the nodes.
 func (a *author) plant(t require.TestingT, nodes ...*node) {
 	for _, n := range nodes {
 		var fault error
@@ -57,7 +57,7 @@ func answerHello(t *testing.T, tb *loop, from gossipstate.ID) *holder.Sync {
 	return s
 }
 
-// opensNoSyncs leaves all of them to syncNow.
+// opensNoSyncs stops the node from starting syncs by itself, so that only syncNow does.
 func (n *node) opensNoSyncs(t *testing.T) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
@@ -114,8 +114,8 @@ func TestASyncCostsTheDifference(t *testing.T) {
 	})
 }
 
-// Whatever two replicas hold, one session makes them equal. Another one at the same time, which nodes open when a beat tells them of
-// a difference, would take over a part of its work.
+// One session makes any two replicas equal. The test disables automatic syncs, which beats would trigger and which
+// would do part of the work.
 func TestRandomReplicasConvergeInOneSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -123,7 +123,7 @@ func TestRandomReplicasConvergeInOneSession(t *testing.T) {
 		c.connect(nodes[0], nodes[1])
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(nodes...) })
 		for _, n := range nodes {
-			n.opened(t) // all checks together make more owners than arrive later
+			n.opened(t) // the checks together create more owners than the admission rate allows
 			n.opensNoSyncs(t)
 		}
 		var authors []*author
@@ -149,7 +149,7 @@ func TestRandomReplicasConvergeInOneSession(t *testing.T) {
 	})
 }
 
-func TestASyncBringsWhatAMemberWritesFirstAmongManyChanges(t *testing.T) {
+func TestSyncDeliversAMembersFirstWriteAmongManyChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(withoutRumors()), c.start(withoutRumors())
@@ -176,10 +176,10 @@ func TestASyncBringsWhatAMemberWritesFirstAmongManyChanges(t *testing.T) {
 	})
 }
 
-// outsideTime hides the deadline of a test, which rapid asks for and which is none of virtual time.
+// outsideTime hides the test's deadline from rapid, because the deadline is in real time, not virtual time.
 type outsideTime struct{ testing.TB }
 
-// equalSoon waits for what the last frames of a session brought, for less than it takes until another one begins.
+// equalSoon waits until the last frames of a session are applied, but not long enough for another session to start.
 func (c *cluster) equalSoon(nodes ...*node) {
 	c.t.Helper()
 	within(c.t, 10*c.latency, "all are equal", func() bool { return c.equal(nodes...) })
@@ -196,8 +196,8 @@ func drawNodes(t *rapid.T, nodes []*node) []*node {
 	}
 }
 
-// What a session's budget does not allow comes with the next ones, at once, and nothing comes twice.
-func TestABudgetCutsASessionAndTheNextOneGoesOn(t *testing.T) {
+// When a session reaches its budget, the next ones follow immediately, and send nothing twice.
+func TestNextSessionResumesAfterOneReachesItsBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const owners, perOwner = 4, 600_000
 		c := newCluster(t)
@@ -227,7 +227,8 @@ func TestABudgetCutsASessionAndTheNextOneGoesOn(t *testing.T) {
 	})
 }
 
-// differing answers a hello so that the topic "main" seems to differ in a set too large to be sent as a whole.
+// differing answers n's hello with a differing fingerprint for a set that is too large to list, and passes each further
+// frame to answer.
 func (p *rawPeer) differing(n *node, answer func(s *rawStream, f wire.SyncFrame) bool) {
 	p.serve(n, func(s *rawStream) {
 		s.receive()
@@ -237,7 +238,7 @@ func (p *rawPeer) differing(n *node, answer func(s *rawStream, f wire.SyncFrame)
 	})
 }
 
-func TestAHostileResponderComesToNothing(t *testing.T) {
+func TestHostileSyncResponderChangesNothing(t *testing.T) {
 	rng := newRand(t)
 	random := func(n int) []byte {
 		b := make([]byte, n)
@@ -255,7 +256,7 @@ func TestAHostileResponderComesToNothing(t *testing.T) {
 		return reconcile.EncodeHashes(hashes)
 	}
 	for name, a := range map[string]struct {
-		reason string // "" when no rule is broken
+		reason string // "" if the answer violates no rule
 		answer func(f wire.SyncFrame) *wire.SyncFrame
 	}{
 		"one cell too few":        {"malformed", func(f wire.SyncFrame) *wire.SyncFrame { return cells(random(wire.CellBytes * (int(f.Ask.Cells) - 1))) }},
@@ -309,8 +310,9 @@ func TestAHostileResponderComesToNothing(t *testing.T) {
 	}
 }
 
-// A set that changes while its cells are read is listed by its hashes instead, and one whose link got another key is not.
-func TestASetThatChangesDuringAnExchange(t *testing.T) {
+// If a set changes while its cells are being read, the node sends its list of hashes instead, unless the link's key has
+// changed.
+func TestExchangeFallsBackToHashesIfTheSetChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		stream := s.p.stream(s.n, "sync")
@@ -333,7 +335,7 @@ func TestASetThatChangesDuringAnExchange(t *testing.T) {
 	})
 }
 
-// Who goes on asking for cells of a set that has changed gets as many lists of hashes as who asks for those.
+// Hash lists that are sent in place of cells count against the same limit as those that the peer requests.
 func TestListsOfHashesInPlaceOfCellsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
@@ -356,7 +358,7 @@ func TestListsOfHashesInPlaceOfCellsAreBounded(t *testing.T) {
 	})
 }
 
-func TestTheStalestComeFirst(t *testing.T) {
+func TestSyncSendsStagedAndThenStalestOwnersFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()

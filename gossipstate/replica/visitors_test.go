@@ -18,7 +18,7 @@ func (n *node) withdrawFor(key, successor string) {
 	n.force("main", gossipstate.Mutation{Key: key, Withdraw: true})
 }
 
-func TestVanishedVisitorsLeaveTheServersTheirKeysAndTheirContact(t *testing.T) {
+func TestServersKeepTheirKeysAndStayCurrentWhenVisitorsVanish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.timeLimits = true

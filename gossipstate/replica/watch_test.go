@@ -14,9 +14,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// view is a topic as a reader of Watch makes it up from the events alone.
+// view is the state of a topic as a watcher reconstructs it from events alone.
 type view struct {
-	live   map[string]string // value by key, for keys of one owner by owner and key
+	live   map[string]string // values by key; those of owned keys by owner and key
 	seq    uint64
 	lagged int
 	missed uint64
@@ -31,7 +31,7 @@ func (v *view) key(x Value) string {
 	return x.Key + " of " + x.Owner.String()
 }
 
-// take replays one event and checks that it fits what came before.
+// take applies one event, and checks that it is consistent with the earlier ones.
 func (v *view) take(t *testing.T, e Event) {
 	inSnapshot := v.synced == 0
 	require.GreaterOrEqual(t, e.Seq, v.seq)
@@ -65,7 +65,7 @@ func (v *view) take(t *testing.T, e Event) {
 	v.seq = e.Seq
 }
 
-// list is what a reader of List sees, in the form of view.live.
+// list returns the result of List, in the form of view.live.
 func (v *view) list(t *testing.T, topic *Topic, prefix string) map[string]string {
 	values, err := topic.List(t.Context(), ListOptions{Prefix: prefix})
 	require.NoError(t, err)
@@ -76,7 +76,7 @@ func (v *view) list(t *testing.T, topic *Topic, prefix string) map[string]string
 	return live
 }
 
-// Property: whatever is written anywhere, in whatever order it arrives, the events of Watch make up what List shows.
+// For any writes on any nodes, in any order of arrival, replaying the events of Watch gives the result of List.
 func TestReplayedEventsEqualList(t *testing.T) {
 	rng := newRand(t) // outside the loop, so that the runs differ
 	for run := range max(1, *runs/20) {
@@ -106,7 +106,7 @@ func TestReplayedEventsEqualList(t *testing.T) {
 				}
 			}
 			compare := func() {
-				synctest.Wait() // the readers have read all there is
+				synctest.Wait() // until the watchers have read all events
 				for i, n := range c.nodes {
 					for _, prefix := range prefixes {
 						v := views[fmt.Sprint(i, prefix)]
@@ -273,7 +273,7 @@ func TestAWatchLoopEndsWithItsContextAndWithTheReplica(t *testing.T) {
 	})
 }
 
-// lastError is what a loop over seq ends with.
+// lastError returns the error that seq yields last.
 func lastError[T any](seq func(func(T, error) bool)) (last error) {
 	for _, err := range seq {
 		last = err
@@ -281,7 +281,7 @@ func lastError[T any](seq func(func(T, error) bool)) (last error) {
 	return last
 }
 
-func TestASlowReaderOfMembersIsToldThatItMissedSome(t *testing.T) {
+func TestSlowMemberWatcherIsNotifiedOfMissedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start()
 		<-n.Ready()
@@ -317,7 +317,7 @@ func TestASlowReaderOfMembersIsToldThatItMissedSome(t *testing.T) {
 	})
 }
 
-func TestMembersAreWatched(t *testing.T) {
+func TestWatchingMembersReportsStatusChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a := c.start()

@@ -15,7 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// BenchmarkSet is a write of one key on a node with a disk, fsync included, for writers that wait for one another's fsync.
+// BenchmarkSet measures writing one key on a node with a store, including fsync, with various numbers of concurrent
+// writers.
 func BenchmarkSet(b *testing.B) {
 	for _, writers := range []int{1, 8, 64} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
@@ -43,7 +44,7 @@ func BenchmarkSet(b *testing.B) {
 	}
 }
 
-// writable is the topic of a replica that is alone, with a store.
+// writable returns a topic of a replica that has a store and no peers.
 func writable(b *testing.B) *Topic {
 	b.Helper()
 	st, _, err := store.Open(filepath.Join(b.TempDir(), "state.db"), time.Now())

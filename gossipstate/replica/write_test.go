@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestAKeyWithALimitedLifeIsGoneEverywhereInTime(t *testing.T) {
+func TestKeyWithATTLExpiresEverywhereOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
@@ -36,8 +36,8 @@ func TestAKeyWithALimitedLifeIsGoneEverywhereInTime(t *testing.T) {
 	})
 }
 
-// Expiry ends what its owner wrote, not what another writes at that moment.
-func TestExpiryDoesNotTouchTheValueOfAnother(t *testing.T) {
+// Expiry removes only its owner's value, not one that another owner writes at the same moment.
+func TestExpiryDoesNotDeleteAnotherOwnersValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
@@ -56,7 +56,7 @@ func TestExpiryDoesNotTouchTheValueOfAnother(t *testing.T) {
 	})
 }
 
-// A stranger may drive the clock of a shared key to its end: other keys still expire.
+// Any peer can raise the clock of a shared key to its maximum. Other keys must still expire.
 func TestAnExhaustedClockDoesNotStopExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
@@ -113,7 +113,7 @@ func TestAConditionalWriteIsRefusedWhenTheClockHasMovedOn(t *testing.T) {
 }
 
 // Two nodes write one key in the same moment: one value wins everywhere and the loser withdraws its own.
-func TestABeatenValueIsWithdrawnByItsOwner(t *testing.T) {
+func TestLosingValueIsWithdrawnByItsOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(), c.start()
@@ -184,12 +184,12 @@ func TestAWriteIsAllOrNothing(t *testing.T) {
 	})
 }
 
-func TestWaitSeenCountsThoseWhoHaveIt(t *testing.T) {
+func TestWaitSeenCountsMembersThatHoldTheWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b, d := c.start(), c.start(), c.start()
 		c.line(b, a, d)
-		time.Sleep(5 * time.Second) // beats run
+		time.Sleep(5 * time.Second) // let the beat streams start
 		w := a.set(t, "color", "teal")
 		seen, of, err := a.topic(t).WaitSeen(t.Context(), w.Value.Version, -1)
 		require.NoError(t, err)
@@ -209,8 +209,8 @@ func TestWaitSeenCountsThoseWhoHaveIt(t *testing.T) {
 	})
 }
 
-// Who had it and died does not stand for one that lives and lacks it.
-func TestWaitSeenDoesNotCountTheDead(t *testing.T) {
+// A member that confirmed the write and then died must not count in place of a live member that lacks it.
+func TestWaitSeenDoesNotCountDeadMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -230,7 +230,7 @@ func TestWaitSeenDoesNotCountTheDead(t *testing.T) {
 		go func() {
 			time.Sleep(2 * time.Second)
 			s.ally.lose()
-			for range 3 { // it agrees, with the first alarm and with what counts
+			for range 3 { // the peer repeats the node's initial and confirmed accusations
 				time.Sleep(5 * time.Second)
 				s.p.write(t, "members", gossipstate.Mutation{Key: liveness.SuspectsKey, Value: s.n.accused(t)})
 				u := s.p.update("members")
@@ -247,14 +247,14 @@ func TestWaitSeenDoesNotCountTheDead(t *testing.T) {
 	})
 }
 
-// accused is the node's own value of liveness.SuspectsKey; nil when it has none.
+// accused returns the node's own value of liveness.SuspectsKey, or nil.
 func (n *node) accused(t *testing.T) (value []byte) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) { value = tb.view.Described(n.self, liveness.SuspectsKey) })
 	return value
 }
 
-// accusers are all whose accusations of others stand, as the node sees it.
+// accusers returns the authors of all valid accusations against others, as n sees them.
 func (n *node) accusers(t *testing.T, others ...*node) (all []peer.ID) {
 	t.Helper()
 	for _, of := range others {

@@ -60,7 +60,7 @@ type remote struct {
 	host    *Host
 	id      peer.ID
 	in      *inbound        // nil if there is none
-	out     *outbound       // likewise
+	out     *outbound       // nil if there is none
 	handled <-chan struct{} // closed when pubsub has finished with the latest inbound; nil after that
 }
 

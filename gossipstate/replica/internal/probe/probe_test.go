@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-func TestWhatDialsShowIsJudged(t *testing.T) {
+func TestDialResultsDetermineTheProbesAnswer(t *testing.T) {
 	type step struct {
 		after time.Duration
 		attempt
