@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// started is a network of n nodes that know each other.
+// started returns a network of n nodes that all know each other.
 func started(b *testing.B, n int) *world {
 	w := newWorld(b, DefaultConfig(1, n))
 	w.start()
@@ -20,7 +20,8 @@ func started(b *testing.B, n int) *world {
 	return w
 }
 
-// One write, to all nodes: hops of the last one, arrivals that were in vain for each that was not, in virtual time.
+// BenchmarkSpread spreads one write to all nodes. It reports the most hops, the redundant arrivals per useful one, and
+// the virtual time.
 func BenchmarkSpread(b *testing.B) {
 	for _, n := range []int{10, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -51,7 +52,8 @@ func BenchmarkSpread(b *testing.B) {
 	}
 }
 
-// Two halves, a tenth of each has written while they were apart: what it takes to agree, from the healing on.
+// BenchmarkHeal measures convergence after a partition into two halves, in each of which a tenth of the nodes has
+// written.
 func BenchmarkHeal(b *testing.B) {
 	for _, n := range []int{10, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -80,7 +82,7 @@ func BenchmarkHeal(b *testing.B) {
 	}
 }
 
-// Two halves of 25 nodes that write and delete while they are apart for an hour.
+// BenchmarkHourApart partitions two halves of 25 nodes for an hour, while they write and delete.
 func BenchmarkHourApart(b *testing.B) {
 	const n = 50
 	for b.Loop() {
@@ -98,7 +100,8 @@ func BenchmarkHourApart(b *testing.B) {
 	}
 }
 
-// A network in which nothing happens, a virtual second at a time: the cost of the protocol, and of simulating it.
+// BenchmarkIdleSecond runs an idle network one virtual second at a time, to measure the cost of the protocol and of the
+// simulator.
 func BenchmarkIdleSecond(b *testing.B) {
 	for _, n := range []int{10, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -118,8 +121,8 @@ func BenchmarkIdleSecond(b *testing.B) {
 	}
 }
 
-// A network of n nodes that has just started, and one write: virtual time and bytes until all agree. From 1,000 nodes on 100
-// are members and all others follow. Every event is checked as in the tests.
+// BenchmarkNetwork starts n nodes, makes one write, and reports the virtual time and bytes until all converge. With
+// 1,000 nodes or more, 100 are members and the rest are followers. The invariants are checked as in the tests.
 func BenchmarkNetwork(b *testing.B) {
 	for _, n := range []int{128, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -159,7 +162,7 @@ func runNetwork(b *testing.B, n int) {
 	b.ReportMetric(float64(w.Events())/time.Since(began).Seconds(), "events/s")
 }
 
-// liveMB is what the heap holds that is in use.
+// liveMB returns the size of the live heap, in MiB.
 func liveMB() float64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -167,7 +170,8 @@ func liveMB() float64 {
 	return float64(m.HeapAlloc) / (1 << 20)
 }
 
-// A minute of a network in which all n nodes are members, from its start: the most that can be simulated.
+// BenchmarkMembers runs the first minute of a network in which all n nodes are members, up to the simulator's practical
+// limit.
 func BenchmarkMembers(b *testing.B) {
 	for _, n := range []int{100, 300, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -193,7 +197,8 @@ func BenchmarkMembers(b *testing.B) {
 	}
 }
 
-// A joiner of 50 nodes that hold 10,000 keys, without rumors, over streams that break at every so many update frames.
+// BenchmarkJoin adds a node to 50 nodes that hold 10,000 keys. There are no rumors, and its streams break every few
+// update frames.
 func BenchmarkJoin(b *testing.B) {
 	for _, every := range []int{0, 2, 3, 5} {
 		b.Run(fmt.Sprint("break every ", every), func(b *testing.B) {
@@ -211,7 +216,7 @@ func BenchmarkJoin(b *testing.B) {
 	}
 }
 
-// Machines of which each is set up anew five times in ten minutes: see churn.
+// BenchmarkChurn replaces every node by a new identity five times in ten minutes; see churn.
 func BenchmarkChurn(b *testing.B) {
 	for _, n := range []int{60, 200} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -17,13 +17,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// moment is what a node holds of one owner, as far as the checks know.
+// moment is the checker's record of the state that a node holds of one owner.
 type moment struct {
-	*said // nil: nothing
+	*said // nil if the node holds no copy
 	since time.Duration
 }
 
-// heldOf is the moment of n's copy.
+// heldOf returns the record of this topic's copy of n.
 func (t *topic) heldOf(n *node) *moment {
 	if missing := n.index + 1 - len(t.held); missing > 0 {
 		t.held = append(t.held, make([]moment, missing)...)
@@ -42,7 +42,7 @@ func (t *topic) setHeld(n *node, state *said) {
 	}
 }
 
-// fold makes a number of what is held of one owner. Nobody here forges, so it need not be a hash.
+// fold mixes an item into one number. The simulator forges no items, so this need not be a cryptographic hash.
 func fold(it *wire.Item) uint64 {
 	x := binary.BigEndian.Uint64(it.Owner[:8])
 	for _, y := range [...]uint64{uint64(it.Generation), uint64(it.Version), binary.BigEndian.Uint64(it.Root[:8])} {
@@ -52,7 +52,7 @@ func fold(it *wire.Item) uint64 {
 	return x
 }
 
-// digest is that of what is held, as far as digests are ordered by it.
+// digest returns the held digest, with only the fields by which digests are ordered.
 func (m *moment) digest() wire.Digest {
 	if m.said == nil {
 		return wire.Digest{}
@@ -60,7 +60,7 @@ func (m *moment) digest() wire.Digest {
 	return wire.Digest{Generation: m.item.Generation, Version: m.item.Version, Root: m.item.Root}
 }
 
-// compare orders d and what is held, as digests are ordered: negative when d is older.
+// compare compares d with the held digest. The result is negative if d is older.
 func (m *moment) compare(d *wire.Digest) int {
 	held := m.digest()
 	return d.Compare(&held)
@@ -73,17 +73,17 @@ type stamp struct {
 	version    wire.Version
 }
 
-// history is what one owner ever signed.
+// history records every state that one owner has signed.
 type history struct {
-	said   map[stamp]*said              // at each digest
-	model  [topics]map[string]wantEntry // the owner's namespace, from its operations alone
+	said   map[stamp]*said              // the state at each digest
+	model  [topics]map[string]wantEntry // the owner's expected namespace, derived only from its operations
 	listed []listing                    // see entriesOf
 }
 
 // said is an owner's state at one digest.
 type said struct {
 	item    wire.Item
-	sum     [32]byte // of all entries
+	sum     [32]byte // checksum of all entries
 	pending *gossipstate.Pending
 }
 
@@ -129,7 +129,7 @@ func (h *history) forget() {
 	}
 }
 
-// record remembers what is about to be installed.
+// record adds a state that is about to be installed to the history.
 func (h *history) record(t *topic, pending *gossipstate.Pending) {
 	d := pending.Digest()
 	records := make([]gossipstate.Record, 0, d.Entries)
@@ -140,7 +140,7 @@ func (h *history) record(t *topic, pending *gossipstate.Pending) {
 	h.said[stamp{t.index, d.Generation, d.Version}] = &said{d.Item(), contents(records), pending}
 }
 
-// contents is a sum over entries in any order.
+// contents returns a checksum of the entries that does not depend on their order.
 func contents(records []gossipstate.Record) (sum [32]byte) {
 	var buf []byte
 	for _, rec := range records {
@@ -151,8 +151,8 @@ func contents(records []gossipstate.Record) (sum [32]byte) {
 	return sum
 }
 
-// checkSigned checks a change of the node's own namespace against the operations that made it: every live key is there
-// with its value, and no other.
+// checkSigned checks a change of the node's own namespace against the operations that made it: the namespace must have
+// exactly the expected live keys and values.
 func (p *process) checkSigned(t *topic, pending *gossipstate.Pending, mutations []gossipstate.Mutation) {
 	model := p.node.said.model[t.index]
 	for _, m := range mutations {
@@ -218,7 +218,7 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 // mayHaveLost reports whether n may have lost a state that it had signed. On members it signs even if its disk is full.
 func (n *node) mayHaveLost(topic int) bool { return n.lost || (topic == members && n.signedUnstored) }
 
-// checkCopy checks the copy of owner after a change: newer than before, and exactly one that its owner signed.
+// checkCopy checks that owner's copy after a change is newer than before, and is a state that the owner signed.
 func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {
 	n := p.s.byID[owner]
 	d, _, _ := t.State.Digest(owner)
@@ -266,7 +266,7 @@ func (p *process) checkStored(old *said, w *store.Write) *said {
 	return signed
 }
 
-// adopt makes the copy that a node took of itself, from disk or from peers, what it has written: it may be an old one.
+// adopt resets the model to the node's own copy as loaded from disk or from peers, which may be an old one.
 func (h *history) adopt(t *topic, owner wire.ID) {
 	model := map[string]wantEntry{}
 	for _, rec := range t.State.ListOwned(owner, "") {
@@ -275,12 +275,12 @@ func (h *history) adopt(t *topic, owner wire.ID) {
 	h.model[t.index] = model
 }
 
-// sawTransition notes a change of a member's status and checks that it can be.
+// sawTransition records a change of a member's status, and checks that it is permissible.
 func (p *process) sawTransition(tr *liveness.Transition) {
 	s, m := p.s, p.s.byID[tr.Owner]
 	s.note(uint64(m.index)<<8 | uint64(tr.To))
 	if p.node.follows {
-		return // it hears no beats
+		return // a follower receives no beats
 	}
 	proof, _ := p.Live.Proof(tr.Owner)
 	if len(s.seen) < maxSeen {
@@ -302,8 +302,8 @@ func (s *Sim) surelyAlive(by, m *node) bool {
 	return by.since <= settled && m.since <= settled && s.parted <= settled && s.path(by, m)
 }
 
-// proofTime is how long a beat may take to the farthest node: the time in which the budget holds two beats of each member, which is
-// less than a background period, and a beat and some hops to settle.
+// proofTime returns how long a beat may take to reach the farthest node: the time in which the beat budget carries two
+// beats of each member, which is less than a background period, plus a margin for a beat and some hops.
 func (s *Sim) proofTime() time.Duration {
 	period := max(liveness.BackgroundMin, time.Duration(s.members())*30*time.Second/time.Duration(s.cfg.Liveness.BeatBudget))
 	return 2*period + 10*(s.cfg.Liveness.BeatInterval+s.cfg.Latency+s.cfg.Jitter)

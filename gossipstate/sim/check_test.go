@@ -11,8 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Each invariant must see what it is there for.
-func TestViolationsAreSeen(t *testing.T) {
+// Each invariant check must detect the fault that it guards against.
+func TestInvariantViolationsAreDetected(t *testing.T) {
 	for name, c := range map[string]struct {
 		breaks func(w *world)
 		want   string

@@ -110,7 +110,7 @@ func (c *Config) Validate() error {
 }
 
 func inRange[T cmp.Ordered](field string, value, low, high T) error {
-	if value >= low && value <= high { // false for NaN as well
+	if value >= low && value <= high { // this form also rejects NaN
 		return nil
 	}
 	return fmt.Errorf("sim: %s is %v: want %v to %v", field, value, low, high)

@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestAWriteReachesAllNodesAtTheSpeedOfTheOverlay(t *testing.T) {
+func TestWriteReachesAllNodesWithinAFewHops(t *testing.T) {
 	seeds(t, 2, func(t *testing.T, seed uint64) {
 		nodes := large(100)
 		w := newWorld(t, DefaultConfig(seed, nodes))
@@ -29,7 +29,8 @@ func TestAWriteReachesAllNodesAtTheSpeedOfTheOverlay(t *testing.T) {
 			}
 			return true
 		}, "the value on all nodes")
-		// The last of 128 nodes hears at 3 mean latencies; here a link may be half as slow again, and jitter comes on top.
+		// The last of 128 nodes gets the write after 3 mean latencies. Here a link may be 50 % slower, and also has
+		// jitter.
 		require.Less(t, took, 5*(w.cfg.Latency+w.cfg.Jitter), w.seed())
 		w.run(time.Second)
 		spread := w.Spread()
@@ -41,7 +42,7 @@ func TestAWriteReachesAllNodesAtTheSpeedOfTheOverlay(t *testing.T) {
 
 func TestPartitionedHalvesAgreeAfterHealing(t *testing.T) {
 	t.Parallel()
-	for _, apart := range []time.Duration{5 * time.Second, time.Minute} { // connections survive, or do not
+	for _, apart := range []time.Duration{5 * time.Second, time.Minute} { // connections survive the shorter partition, but not the longer
 		t.Run(apart.String(), func(t *testing.T) {
 			seeds(t, 5, func(t *testing.T, seed uint64) {
 				w := newWorld(t, small(seed, 20))
@@ -81,7 +82,7 @@ func TestALossyNetworkConverges(t *testing.T) {
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		cfg := small(seed, large(30))
 		cfg.Loss, cfg.Duplicate, cfg.Break = 0.2, 0.2, 0.01
-		cfg.Jitter = 300 * time.Millisecond // six times the pause between two writes: rumors overtake each other
+		cfg.Jitter = 300 * time.Millisecond // six times the interval between writes, so rumors are reordered
 		w := newWorld(t, cfg)
 		w.run(10 * time.Second)
 		w.load(2000)
@@ -90,7 +91,7 @@ func TestALossyNetworkConverges(t *testing.T) {
 			w.run(50 * time.Millisecond)
 			if node := i % 3; i%5 == 4 {
 				w.del(node, fmt.Sprint("key/", i%7))
-			} else { // three of them are more than a rumor's reach
+			} else { // three such values exceed what a rumor repeats
 				w.set(node, fmt.Sprint("key/", i%7), fmt.Sprint(i, strings.Repeat(" ", 500)))
 			}
 		}
@@ -100,7 +101,7 @@ func TestALossyNetworkConverges(t *testing.T) {
 	})
 }
 
-func TestRumorsThatOvertakeEachOtherHealThemselves(t *testing.T) {
+func TestReorderedRumorsStillConverge(t *testing.T) {
 	cfg := small(1, 10)
 	w := newWorld(t, cfg)
 	w.start()
@@ -118,7 +119,7 @@ func TestRumorsThatOvertakeEachOtherHealThemselves(t *testing.T) {
 	w.converge(1)
 }
 
-// One owner at its limits, to nodes that were away: 1 MiB goes in parts of 256 KiB over streams that break.
+// Returning nodes fetch an owner at its limit of 1 MiB, in parts of 256 KiB, over streams that break.
 func TestALargeStateIsResumedWhereItsTransferBroke(t *testing.T) {
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		w := newWorld(t, small(seed, 4))
@@ -136,7 +137,7 @@ func TestALargeStateIsResumedWhereItsTransferBroke(t *testing.T) {
 	})
 }
 
-func TestWhoWasAwayIsSentWhatChanged(t *testing.T) {
+func TestReturningNodeIsSentOnlyTheChanges(t *testing.T) {
 	w := newWorld(t, small(1, 8))
 	w.start()
 	w.load(100 << 10)
@@ -155,14 +156,14 @@ func TestWhoWasAwayIsSentWhatChanged(t *testing.T) {
 	require.Less(t, after.SyncBytes-before.SyncBytes, uint64(50<<10), "it held 800 KiB, and 3 entries were new; %s", w.seed())
 }
 
-func TestATombstoneOutlivesEveryoneWhoHasTheValue(t *testing.T) {
+func TestTombstoneIsKeptWhileAnyCopyHasTheValue(t *testing.T) {
 	seeds(t, 5, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 6)
 		cfg.TombstoneTTL = 10 * time.Second
 		w := newWorld(t, cfg)
 		w.start()
 		w.load(2000)
-		w.set(0, "color", "teal") // beaten, and node 0 goes before it can withdraw it
+		w.set(0, "color", "teal") // this value is overwritten, and node 0 stops before it can withdraw it
 		w.converge(1)
 		w.Kill(0)
 		w.set(1, "color", "red")
@@ -171,14 +172,14 @@ func TestATombstoneOutlivesEveryoneWhoHasTheValue(t *testing.T) {
 		w.set(3, "~/gone", "x")
 		w.run(time.Second)
 		w.set(4, "~/gone", "x")
-		w.run(2 * time.Second) // it is on the disk of others
+		w.run(2 * time.Second) // wait until the other nodes have stored it
 		w.Kill(5)
 		w.del(3, "~/gone")
 		w.del(4, "~/gone")
 		w.run(time.Minute)
 		w.set(3, "~/young", "x")
 		w.del(3, "~/young")
-		w.set(1, "other", "x") // floors rise with a write
+		w.set(1, "other", "x") // a floor rises only with a write
 		w.set(2, "other", "y")
 		w.set(3, "other", "z")
 		w.set(4, "~/gone", "y")
@@ -192,8 +193,9 @@ func TestATombstoneOutlivesEveryoneWhoHasTheValue(t *testing.T) {
 	})
 }
 
-// The rumor says nothing of the deletion that it comes after, and must not be put on top of what was before.
-func TestARumorAboveAForgottenTombstoneIsAGap(t *testing.T) {
+// The rumor omits an earlier deletion whose tombstone was dropped, so it must not be applied to a copy from before that
+// deletion.
+func TestRumorThatSkipsADroppedTombstoneIsAGap(t *testing.T) {
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 6)
 		cfg.TombstoneTTL = 5 * time.Second
@@ -216,7 +218,7 @@ func TestARumorAboveAForgottenTombstoneIsAGap(t *testing.T) {
 	})
 }
 
-// play is a random run: what may happen to a network, in an order that rapid picks.
+// play is a random run of a network, in which rapid chooses the operations and faults.
 type play struct {
 	*world
 	nodes int
@@ -270,8 +272,8 @@ func (p *play) commit(t *rapid.T) {
 	}
 }
 
-// lose restarts a node without its store, when all others have everything from it and can give it back in time: what nobody
-// else has is lost.
+// lose restarts a node without its store. It does so only if the others hold all of its state and can return it in
+// time, because writes that no other node has would be lost.
 func (p *play) lose(t *rapid.T) {
 	node := p.node(t)
 	if !p.apart && p.cfg.Break == 0 && p.known(node) {
@@ -317,7 +319,7 @@ func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
 		cfg.Break = rapid.SampledFrom([]float64{0, 0, 0.05}).Draw(t, "break")
 		cfg.Duplicate = rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "duplicate")
 		cfg.Jitter = rapid.SampledFrom([]time.Duration{10, 500}).Draw(t, "jitter") * time.Millisecond
-		cfg.FirstSync = 15 * time.Second // four round trips take 5 s at the worst
+		cfg.FirstSync = 15 * time.Second // four round trips take up to 5 s
 		cfg.BeatLength = 4096            // a new chain is a change of state, which must not fall into the quiet period
 		cfg.Resets = rapid.Bool().Draw(t, "resets")
 		p := &play{world: newWorld(t, cfg), nodes: cfg.Nodes}
@@ -325,7 +327,7 @@ func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
 		p.load(rapid.SampledFrom([]int{0, 2000}).Draw(t, "load"))
 		t.Repeat(p.actions())
 		p.Heal()
-		p.run(6 * time.Second) // who leaves is gone, who is frozen wakes
+		p.run(6 * time.Second) // wait for leaving nodes to stop, and for frozen ones to resume
 		for i := range cfg.Nodes {
 			if !p.Up(i) {
 				p.Restart(i, false)
@@ -338,7 +340,7 @@ func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
 	})
 }
 
-func TestNothingThatANodeSaysIsRefused(t *testing.T) {
+func TestNoMessageOfAnHonestNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	cfg := small(1, 8)
 	cfg.BeatLength = 80
@@ -348,7 +350,7 @@ func TestNothingThatANodeSaysIsRefused(t *testing.T) {
 		w.set(i%8, fmt.Sprint("key/", i), "value")
 		w.run(10 * time.Millisecond)
 	}
-	w.run(2 * time.Minute) // chains are renewed
+	w.run(2 * time.Minute) // long enough for chains to be renewed
 	total := w.Total()
 	require.Zero(t, total.Mismatches+total.Full+total.OverRate+total.OwnNewer)
 	require.Zero(t, total.BeatsForged+total.SyncsFailed+total.SyncsRefused)

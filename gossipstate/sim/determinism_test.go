@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// eventful is a run in which everything happens once.
+// eventful returns a network after a run that has one of each kind of operation and fault.
 func eventful(t *testing.T, change func(*Config)) *world {
 	cfg := small(42, 8)
 	cfg.Loss, cfg.Duplicate, cfg.Break, cfg.BeatLength = 0.1, 0.1, 0.01, 80
@@ -32,7 +32,7 @@ func eventful(t *testing.T, change func(*Config)) *world {
 	return w
 }
 
-func TestOneSeedIsOneRun(t *testing.T) {
+func TestSameSeedGivesTheSameRun(t *testing.T) {
 	a, b := eventful(t, func(*Config) {}), eventful(t, func(*Config) {})
 	require.Equal(t, a.Trace(), b.Trace())
 	require.Equal(t, a.Events(), b.Events())
@@ -43,13 +43,13 @@ func TestOneSeedIsOneRun(t *testing.T) {
 	require.NotEqual(t, a.Trace(), other.Trace())
 }
 
-func TestVerifyingOnceChangesNothing(t *testing.T) {
+func TestVerifyOnceDoesNotChangeTheRun(t *testing.T) {
 	once, each := eventful(t, func(*Config) {}), eventful(t, func(c *Config) { c.VerifyOnce = false })
 	require.Equal(t, once.Trace(), each.Trace())
 	require.Equal(t, once.Total(), each.Total())
 }
 
-func TestTheConfigurationIsChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	cfg := DefaultConfig(1, 0)
 	cfg.Loss, cfg.Degree, cfg.BeatLength = 1, 1, 65
 	_, err := New(cfg)

@@ -12,7 +12,8 @@ import (
 // dialSends is when the first packet of a handshake is sent: QUIC's probe time-out before a round trip was measured, doubling.
 var dialSends = [...]time.Duration{0, 300 * time.Millisecond, 900 * time.Millisecond}
 
-// reach tells what handshakes at all addresses of to show: its process answers, the host does without it, or nobody.
+// reach simulates handshakes at all addresses of the node to, and passes the result to tell: its process answers, only
+// its host answers, or nothing does.
 func (p *process) reach(to *node, tell func(answer liveness.Answer)) {
 	s, told := p.s, false
 	after := func(d time.Duration, answer liveness.Answer) {

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slanderEvery is how often a liar changes its list.
+// slanderEvery is how often a false accuser changes its list.
 const slanderEvery = time.Second
 
 // slander publishes accusations of all honest members in turn. Each cites the newest known proof of life and reports a refused port.
@@ -39,8 +39,8 @@ func (p *process) slander(now time.Time) {
 }
 
 const (
-	replayed = 8    // old beats in each frame of who replays them
-	maxOld   = 4096 // that it remembers
+	replayed = 8    // old beats that a replaying node adds to each frame
+	maxOld   = 4096 // old beats that it remembers
 )
 
 // addOld puts some of the beats that came beside those that are sent.

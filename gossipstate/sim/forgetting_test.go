@@ -13,21 +13,21 @@ import (
 
 func TestDeadNodesDisappearForGood(t *testing.T) { churn(t, large(30)) }
 
-// churn has machines set up anew all the time: who has gone must go from every table, and stay away.
+// churn keeps replacing nodes by new identities. The old ones must disappear from every table, and never reappear.
 func churn(t tester, nodes int) {
 	t.Helper()
 	const times, lasting = 5, 10 * time.Minute
 	cfg := DefaultConfig(1, nodes)
 	cfg.Liveness.ForgetAfter = time.Minute
 	if nodes > 100 {
-		// Who is not heard directly is heard of once in a background period, a minute and a half among 200.
+		// Relayed beats arrive only once per background period, which is 90 s among 200 members.
 		cfg.Liveness.ForgetAfter = 5 * time.Minute
 	}
 	cfg.BeatLength = 400
 	w := newWorld(t, cfg)
 	w.start()
 	places := upTo(0, nodes)
-	first := map[[2]int]bool{} // who has seen whom
+	first := map[[2]int]bool{} // the pairs of observer and member that have been seen
 	for replaced := range times * nodes {
 		w.run(lasting / time.Duration(times*nodes))
 		place := replaced * 7 % nodes
@@ -48,7 +48,7 @@ func churn(t tester, nodes int) {
 	require.InDelta(t, want, got, float64(want)/10)
 }
 
-// requireNobodyReappears checks that no node lists a member for the first time twice.
+// requireNobodyReappears checks that no node adds the same member to its table twice.
 func (w *world) requireNobodyReappears(first map[[2]int]bool) {
 	w.t.Helper()
 	for _, seen := range w.Transitions() {
@@ -61,7 +61,7 @@ func (w *world) requireNobodyReappears(first map[[2]int]bool) {
 	}
 }
 
-// digestBytes is the size of all signed digests that a node holds, and of the lists of items that it would send.
+// digestBytes returns the size of all signed digests that a node holds, plus that of the item lists that it would send.
 func (w *world) digestBytes(node int) int {
 	size := 0
 	for _, topic := range w.nodes[node].proc.topic {
@@ -75,9 +75,9 @@ func (w *world) digestBytes(node int) int {
 	return size
 }
 
-// A replica that slept through a hundred times the life of a tombstone brings back nothing, in namespaces of their owners
-// as under shared keys whose writers all live.
-func TestWhoWasAwayForLongRevivesNothing(t *testing.T) {
+// A replica that was away for a hundred times the tombstones' time to live revives no deleted key: neither an owned
+// key, nor a shared key whose writers are all alive.
+func TestLongAbsentNodeRevivesNoDeletedKey(t *testing.T) {
 	seeds(t, 4, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 8)
 		cfg.TombstoneTTL = 2 * time.Second
@@ -101,11 +101,11 @@ func TestWhoWasAwayForLongRevivesNothing(t *testing.T) {
 		for range 4 {
 			w.run(25 * cfg.TombstoneTTL)
 			for i := range 7 {
-				w.set(i, "~/other", w.seed()) // floors rise with a write
+				w.set(i, "~/other", w.seed()) // a floor rises only with a write
 			}
 		}
 		w.run(2 * time.Second)
-		for _, i := range []int{0, 2, 3, 4, 5, 6} { // node 1 keeps its tombstones: one of them beats what is held of node 7
+		for _, i := range []int{0, 2, 3, 4, 5, 6} { // node 1 keeps its tombstones, because one of them hides a value of node 7
 			require.Empty(t, w.State(0).ListOwned(w.nodes[i].id, "~/own"), "node %d has forgotten the tombstone", i)
 		}
 		w.Restart(7, false)

@@ -14,14 +14,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// tester is testing.T, testing.B and rapid.T alike.
+// tester is implemented by testing.T, testing.B and rapid.T.
 type tester interface {
 	require.TestingT
 	Helper()
 	Logf(format string, args ...any)
 }
 
-// world is a simulated network under test. Whatever fails names the seed.
+// world is a simulated network under test. Its failure messages include the seed.
 type world struct {
 	t tester
 	*Sim
@@ -30,7 +30,7 @@ type world struct {
 	writes int
 }
 
-// claim is the newest write of a key: the one that must be read in the end.
+// claim is the newest write of a key, which all nodes must show in the end.
 type claim struct {
 	clock   wire.Clock
 	owner   wire.ID
@@ -50,7 +50,8 @@ func newWorld(t tester, cfg Config) *world {
 	return &world{t: t, Sim: s, shared: map[string]claim{}, owned: map[ownedKey]claim{}}
 }
 
-// small is a network of a few nodes, with chains that last for these tests and are quickly made.
+// small returns the Config of a small network, with short beat chains that are cheap to compute but outlast these
+// tests.
 func small(seed uint64, nodes int) Config {
 	cfg := DefaultConfig(seed, nodes)
 	cfg.StartSpread = 200 * time.Millisecond
@@ -65,7 +66,7 @@ func (w *world) run(d time.Duration) {
 	require.NoError(w.t, w.RunFor(d))
 }
 
-// within runs until done holds and fails when that takes longer than d.
+// within runs until done returns true, and fails if that takes longer than d.
 func (w *world) within(d time.Duration, done func() bool, what string) time.Duration {
 	w.t.Helper()
 	took, ok, err := w.RunUntil(d, done)
@@ -118,8 +119,7 @@ func (w *world) awaitTrees() {
 	}, "the trees have settled")
 }
 
-// load has every node hold more than fits a rumor's reach into the past: small states always travel whole, larger ones as
-// what changed.
+// load gives every member more state than a rumor repeats, so that rumors carry deltas instead of the whole state.
 func (w *world) load(bytes int) {
 	w.t.Helper()
 	for i := range w.cfg.Nodes - w.cfg.Followers {
@@ -130,10 +130,10 @@ func (w *world) load(bytes int) {
 	w.run(time.Second)
 }
 
-const largest = 32 << 10 // bytes of one value of load
+const largest = 32 << 10 // the largest value that load writes, in bytes
 
-// converge runs until all nodes agree, in at most that many anti-entropy intervals, and then checks that they do, that
-// nothing was lost and nothing came back, and that nothing is left to say.
+// converge runs until all nodes agree, for at most the given number of anti-entropy intervals. It then checks that no
+// write was lost or revived, and that no node has anything left to send.
 func (w *world) converge(rounds int) time.Duration {
 	w.t.Helper()
 	took := w.within(time.Duration(rounds)*w.cfg.AntiEntropy, w.Converged, fmt.Sprintf("one state after %d rounds", rounds))
@@ -142,10 +142,10 @@ func (w *world) converge(rounds int) time.Duration {
 	return took
 }
 
-// requireQuiet checks that nodes which agree send each other no state any more.
+// requireQuiet checks that converged nodes send each other no more state.
 func (w *world) requireQuiet() {
 	w.t.Helper()
-	w.run(80 * time.Second) // what was under way, and the withdrawals that wait for a minute
+	w.run(80 * time.Second) // wait for messages in flight, and for withdrawals, which are delayed by a minute
 	before, pushed, lists, main := w.Total(), w.Spread(), w.graphVersions(), w.versionsOnMain()
 	w.run(policy.IdleSyncEvery + 2*w.cfg.AntiEntropy)
 	require.Equal(w.t, main, w.versionsOnMain(), w.seed())
@@ -165,8 +165,8 @@ func (w *world) requireQuiet() {
 	require.InDelta(w.t, 2*syncs, after.SyncFrames-before.SyncFrames, 4, "a sync of equals is two hellos; %s", w.seed())
 }
 
-// write changes a key at one node and keeps account of what must be read in the end. A node that cannot write now does not,
-// and what is not there is not deleted.
+// write sets or deletes a key on one node, and records the expected final value. It does nothing if the node cannot
+// write now, or if the key to delete does not exist.
 func (w *world) write(node int, key, value string, deleted bool) {
 	w.t.Helper()
 	state := w.State(node)
@@ -236,7 +236,7 @@ func (w *world) requireClaim(node int, key string, owner int, c claim) {
 	require.Equal(w.t, c.value, value, "node %d: %q of node %d, clock %d; %s", node, key, owner, c.clock, w.seed())
 }
 
-// upTo is the nodes from a to before b.
+// upTo returns the node indexes from a to b-1.
 func upTo(a, b int) []int {
 	var nodes []int
 	for i := a; i < b; i++ {
@@ -245,7 +245,7 @@ func upTo(a, b int) []int {
 	return nodes
 }
 
-// seeds calls f with a few seeds, each as a test of its own.
+// seeds runs f as a subtest for each of n seeds.
 func seeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
 	if raced || testing.Short() {
 		n = 1

@@ -206,7 +206,7 @@ func TestATombstoneOutlastsItsTimeToLiveWhileItHidesAConcurrentValue(t *testing.
 	require.False(t, mainStateOf(n[1].proc).Get("a").Live())
 }
 
-func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
+func TestDeletingTheKeysOfAnUnavailableWriterFreesTheirMemory(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("fills the memory budget several times")
@@ -241,7 +241,7 @@ func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
 	}
 }
 
-func TestADefaultThatWasWrittenOutOfTouchLosesToLaterUpdates(t *testing.T) {
+func TestDefaultWrittenWhileCutOffLosesToLaterUpdates(t *testing.T) {
 	f := newFleet(1, 4, true)
 	f.form()
 	n := f.machines

@@ -67,7 +67,7 @@ func hasStoredAllOf(other, n *node) bool {
 	return checksumOf(other.proc) == checksumOf(n.proc) && !other.proc.Disk.Pending()
 }
 
-// leave has n leave Main and erase it from its disk, if another holder has stored all of it.
+// leave makes n leave Main and erase it from its disk, if another holder has stored all of it.
 func (f *fleet) leave(n *node) bool {
 	p := n.proc
 	if !acceptsKeys(n) || diskMayFail(p) || p.Life.Orphans(Main) > 0 {
@@ -95,7 +95,7 @@ func (f *fleet) join(n *node) bool {
 	return true
 }
 
-// serve has each reader that can reach member read its feed.
+// serve lets each reader that can reach member read its feed.
 func (f *fleet) serve(member *node) (served bool) {
 	for _, n := range f.machines {
 		if !n.readsFeed || n.proc == nil || !acceptsKeys(member) || f.s.separated(n, member) {

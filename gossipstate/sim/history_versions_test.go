@@ -12,7 +12,7 @@ import (
 
 // This file tests that the version of a key never starts again, and that the strict checks notice a lower version.
 
-func TestVersionOfTheLastWrite(t *testing.T) {
+func TestWriteVersionsContinueAboveDroppedTombstones(t *testing.T) {
 	// The tombstone of a has version 4, and those that displace it version 2.
 	const dropped = "write n1 +old +a; write n1 +a; write n1 +a; write n1 -a; churn n1 31;"
 	for name, c := range map[string]struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Clocks differ by hours, and one leaps by a year and back: nothing that anybody says is refused, and all agree.
-func TestWrongClocksDecideNothing(t *testing.T) {
+// Clocks differ by hours, and one jumps a year ahead and back. No message may be refused, and all nodes must converge.
+func TestNodesConvergeDespiteWrongWallClocks(t *testing.T) {
 	t.Parallel()
 	seeds(t, 4, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 20)
@@ -32,7 +32,7 @@ func TestWrongClocksDecideNothing(t *testing.T) {
 		const year = 365 * 24 * time.Hour
 		w.SetClock(5, year)
 		write("leapt")
-		w.Restart(5, false) // its generation is of next year
+		w.Restart(5, false) // its generation now dates from next year
 		w.run(cfg.FirstSync)
 		write("restarted")
 		w.SetClock(5, 0)
@@ -50,11 +50,11 @@ func TestWrongClocksDecideNothing(t *testing.T) {
 	})
 }
 
-// Somebody keeps what went over pubsub and says it all again, faster.
+// A node captures pubsub messages and replays them at a higher rate.
 func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
 	t.Parallel()
 	cfg := small(1, 21)
-	cfg.Followers = 1 // it needs a rumor of every change
+	cfg.Followers = 1 // a follower makes the members publish every change as a rumor
 	w := newWorld(t, cfg)
 	w.Capture()
 	w.start()

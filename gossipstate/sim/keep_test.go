@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// setOrDelete has one of nodes change one of so many keys.
+// setOrDelete makes one of nodes set or delete one of the given number of keys.
 func (w *world) setOrDelete(rng *rand.Rand, nodes []int, keys int) {
 	w.t.Helper()
 	if node, key := nodes[rng.IntN(len(nodes))], fmt.Sprint("key/", rng.IntN(keys)); rng.IntN(3) == 0 {
@@ -100,7 +100,7 @@ func TestNoDeletedKeyReturnsThroughAdoption(t *testing.T) {
 	})
 }
 
-func TestAKeyGoesWithinASecondOfItsExpiryAndItsOwnersVerdict(t *testing.T) {
+func TestExpiredKeyOfADeadOwnerIsRemovedWithinASecond(t *testing.T) {
 	seeds(t, 2, func(t *testing.T, seed uint64) {
 		for _, ttl := range []time.Duration{2 * time.Second, 30 * time.Second} {
 			cfg := small(seed, 8)

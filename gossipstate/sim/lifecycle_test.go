@@ -18,7 +18,7 @@ func (w *world) everywhere(want func(member int) liveness.Status) bool {
 			alive++
 		}
 	}
-	for i := range w.nodes { // at little cost first
+	for i := range w.nodes { // do the cheap check first
 		if w.Up(i) && w.Count(i, liveness.Alive) != alive {
 			return false
 		}
@@ -40,7 +40,7 @@ func (w *world) everywhere(want func(member int) liveness.Status) bool {
 	return true
 }
 
-// All nodes, a fifth at a time, leave as on SIGTERM and start again.
+// All nodes leave gracefully and restart, a fifth at a time.
 func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -58,7 +58,7 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 			w.run(time.Second)
 			before, back := w.Generation(0), 5*time.Second
 			if c.loss > 0 {
-				back = cfg.FirstSync + 2*time.Second // a node publishes without a sync where that was lost
+				back = cfg.FirstSync + 2*time.Second // if its first sync is lost, a node publishes only after FirstSync
 			}
 			for fifth := range 5 {
 				leavers := upTo(fifth*nodes/5, (fifth+1)*nodes/5)
@@ -80,7 +80,7 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 	}
 }
 
-// requireLeft has nodes leave and checks that nearly all others note it before they have gone.
+// requireLeft makes nodes leave, and checks that nearly all others list them as left before they have stopped.
 func (w *world) requireLeft(leavers []int) {
 	w.t.Helper()
 	leaves := map[int]bool{}
@@ -108,7 +108,7 @@ func (w *world) requireLeft(leavers []int) {
 		}
 	}
 	require.Equal(w.t, (len(w.nodes)-len(leavers))*len(leavers), views)
-	nearly := min(0.99*float64(views), float64(views-1)) // one word may still be under way
+	nearly := min(0.99*float64(views), float64(views-1)) // one announcement may still be in flight
 	require.GreaterOrEqual(w.t, float64(left), nearly, "left in %d of %d views; %s", left, views, w.seed())
 }
 
@@ -125,8 +125,8 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 			for i := 0; i < len(w.nodes); i += 10 {
 				w.Kill(i)
 			}
-			// Neighbours notice within SuspicionMin and some beats; all others only by the silence of relayed beats: three
-			// background periods, and one more of suspicion.
+			// Neighbours notice within SuspicionMin and a few beats. The others notice only that relayed beats have
+			// stopped, which takes three background periods, and one more for the suspicion.
 			w.within(3*w.proofTime(), func() bool {
 				return w.everywhere(func(member int) liveness.Status {
 					if member%10 == 0 {
@@ -159,7 +159,7 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 	}
 }
 
-func TestANodeThatLostItsStoreTakesItsStateBack(t *testing.T) {
+func TestNodeThatLostItsStoreRecoversItsState(t *testing.T) {
 	seeds(t, 5, func(t *testing.T, seed uint64) {
 		w := newWorld(t, small(seed, 10))
 		w.start()
@@ -176,8 +176,9 @@ func TestANodeThatLostItsStoreTakesItsStateBack(t *testing.T) {
 	})
 }
 
-// It comes back where nobody can give it its state, says something else, less or more than before, and meets its past.
-func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
+// A node restarts without its store and without peers, makes fewer or more writes than before, and then meets its
+// earlier state.
+func TestNodeThatWritesAfterLosingItsStoreStillConverges(t *testing.T) {
 	seeds(t, 6, func(t *testing.T, seed uint64) {
 		w := newWorld(t, small(seed, 10))
 		w.start()
@@ -189,7 +190,7 @@ func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
 		w.run(40 * time.Second)
 		w.Restart(4, true)
 		w.within(w.cfg.FirstSync, func() bool { return w.Published(4) }, "node 4 publishes alone")
-		for i := range seed / 2 { // versions up to those before, the same or beyond
+		for i := range seed / 2 { // reach a version below, equal to or above the earlier one
 			w.set(4, "~/mine", fmt.Sprint("after ", i))
 		}
 		w.run(5 * time.Second)
@@ -201,7 +202,7 @@ func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
 	})
 }
 
-func TestAFrozenNodeAccusesNobodyAndComesBack(t *testing.T) {
+func TestFrozenNodeAccusesNoMemberAndRecovers(t *testing.T) {
 	seeds(t, 5, func(t *testing.T, seed uint64) {
 		w := newWorld(t, small(seed, 20))
 		w.start()

@@ -19,7 +19,7 @@ type linkState struct {
 	pushes   *stream   // this node's push stream; nil unless it is open
 }
 
-// connected makes the link of a new connection and has it synced.
+// connected creates the link for a new connection, and schedules a sync on it.
 func (p *process) connected(e *edge, c *conn, side int) *link {
 	peer := e.nodes[1-side]
 	l := &link{conn: c, side: side, peer: peer}

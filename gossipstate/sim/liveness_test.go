@@ -11,21 +11,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// sightings are what the nodes of a world have thought of members that are well.
+// sightings records the false suspicions and deaths of healthy members in a world.
 type sightings struct {
 	*world
-	ill      map[int]bool // members that are not: they may be found dead
+	ill      map[int]bool // members that are not healthy, and may be declared dead
 	suspects map[int]map[int]bool
-	views    int      // suspicions, each as one node saw it
-	episodes int      // suspicions of one member, whoever saw them
-	reasons  []string // of the first of each, for people
+	views    int      // suspicions, counted once for each observer
+	episodes int      // suspicions, counted once however many nodes observed them
+	reasons  []string // the reason for each episode, for failure messages
 	dead     []Seen
-	last     map[int]map[liveness.Status]time.Duration // by member: when somebody last found it so
+	last     map[int]map[liveness.Status]time.Duration // by member and status, when a node last reported that status
 	excused  map[[2]int]bool                           // observers and members between which there is no path
-	apart    []int                                     // nodes cut off from all others: each side may find the other dead
+	apart    []int                                     // partitioned nodes; each side may declare the other dead
 }
 
-// sighted forgets what nodes have thought so far.
+// sighted discards the transitions so far, and starts recording. ill lists the members that may be declared dead.
 func (w *world) sighted(ill ...int) *sightings {
 	w.Transitions()
 	s := &sightings{
@@ -37,7 +37,7 @@ func (w *world) sighted(ill ...int) *sightings {
 	return s
 }
 
-// watch lets d pass.
+// watch runs the network for d, and records the transitions.
 func (s *sightings) watch(d time.Duration) {
 	s.t.Helper()
 	for end := s.Now() + d; s.Now() < end; {
@@ -58,8 +58,8 @@ func (s *sightings) note(seen Seen) {
 	switch {
 	case s.excused[[2]int{seen.By, seen.Member}]:
 	case slices.Contains(s.apart, seen.By) != slices.Contains(s.apart, seen.Member):
-	case s.ill[seen.Member] || seen.Generation != s.Generation(seen.Member): // of an earlier process
-	case seen.From == 0 && seen.At == s.nodes[seen.By].since: // a stored verdict, which was judged when it was made
+	case s.ill[seen.Member] || seen.Generation != s.Generation(seen.Member): // expected, or about an earlier process
+	case seen.From == 0 && seen.At == s.nodes[seen.By].since: // a stored verdict, which was checked when it was made
 	case seen.To == liveness.Suspect:
 		if s.views++; len(by) == 0 {
 			s.episodes++
@@ -76,7 +76,7 @@ func (s *sightings) note(seen Seen) {
 	}
 }
 
-// reasonOf is what the one who saw a transition has noted of it.
+// reasonOf returns the reason that the observer recorded for a transition.
 func (s *sightings) reasonOf(seen Seen) string {
 	if p := s.nodes[seen.By].proc; p != nil {
 		for _, tr := range p.Live.Story(s.nodes[seen.Member].id) {
@@ -93,7 +93,7 @@ func (s *sightings) reasonOf(seen Seen) string {
 	return fmt.Sprintf("%s: %d of %d", seen.At, seen.By, seen.Member)
 }
 
-// requireNobodyDied checks that none of those who are well was ever called dead, and none is suspect any more.
+// requireNobodyDied checks that no healthy member was ever declared dead, and that none is still suspect.
 func (s *sightings) requireNobodyDied() {
 	s.t.Helper()
 	require.Empty(s.t, s.dead, s.seed())
@@ -108,7 +108,7 @@ func (s *sightings) requireNobodyDied() {
 	}
 }
 
-// requireDead checks that all who run found node suspect and dead within these times of at.
+// requireDead checks that all running nodes marked node as suspect and as dead within the given times after at.
 func (s *sightings) requireDead(node int, at, suspect, dead time.Duration) {
 	s.t.Helper()
 	for i := range s.nodes {
@@ -124,10 +124,10 @@ func (s *sightings) requireDead(node int, at, suspect, dead time.Duration) {
 	require.LessOrEqual(s.t, s.last[node][liveness.Dead]-at, dead, "dead everywhere; %s", s.seed())
 }
 
-// healthy is a network of n nodes that have found neighbours and caught up.
+// healthy returns a network of n nodes that have found neighbours and caught up.
 func healthy(t tester, n int, change func(*Config)) *world {
 	cfg := DefaultConfig(1, n)
-	cfg.BeatLength = 200 // quickly made; renewed after a minute and a half
+	cfg.BeatLength = 200 // cheap to compute, and renewed after a minute and a half
 	change(&cfg)
 	w := newWorld(t, cfg)
 	w.within(time.Minute, func() bool {
@@ -144,7 +144,7 @@ func healthy(t tester, n int, change func(*Config)) *world {
 
 func asIs(*Config) {}
 
-func TestACrashIsFoundOutEverywhereInTime(t *testing.T) {
+func TestCrashIsDetectedEverywhereInTime(t *testing.T) {
 	for name, crash := range map[string]func(w *world, node int){
 		"the process alone": func(w *world, node int) { w.Kill(node) },
 		"the whole machine": func(w *world, node int) { w.Vanish(node) },
@@ -163,7 +163,7 @@ func TestACrashIsFoundOutEverywhereInTime(t *testing.T) {
 	}
 }
 
-func TestOneOrTwoNodesFindACrashToo(t *testing.T) {
+func TestCrashIsDetectedInVerySmallNetworks(t *testing.T) {
 	for n := 2; n <= 4; n++ {
 		w := healthy(t, n, asIs)
 		s := w.sighted(0)
@@ -175,8 +175,8 @@ func TestOneOrTwoNodesFindACrashToo(t *testing.T) {
 	}
 }
 
-// A fifth of all packets is lost: that is seldom taken for death by anybody, and always refuted.
-func TestLossAccusesFewAndKillsNobody(t *testing.T) {
+// With up to a fifth of all packets lost, false accusations are rare, and always refuted.
+func TestPacketLossCausesFewAccusationsAndNoDeath(t *testing.T) {
 	for _, loss := range []float64{0.05, 0.2} {
 		t.Run(fmt.Sprint(loss), func(t *testing.T) {
 			w := healthy(t, large(50), func(c *Config) { c.Loss = loss })
@@ -189,8 +189,9 @@ func TestLossAccusesFewAndKillsNobody(t *testing.T) {
 	}
 }
 
-// Nodes that are stopped for 4 s of every 10 s are dead to nobody, and keep nobody from finding who has crashed.
-func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
+// Nodes that are paused for 4 s of every 10 s are never declared dead, and do not prevent the detection of a real
+// crash.
+func TestRepeatedlyFrozenNodesAreNotDeclaredDead(t *testing.T) {
 	t.Parallel()
 	w := healthy(t, large(200), func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
 	s := w.sighted()
@@ -212,10 +213,10 @@ func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
 	s.requireNobodyDied()
 }
 
-// No key has priority, and none needs it: while every member is replaced, one a second, a write is with all others in 5 s.
+// Writes need no priority: while one member a second is replaced, a write still reaches all others within 5 s.
 func TestChurnDoesNotStarveWrites(t *testing.T) {
 	t.Parallel()
-	const step = 5 // nodes and seconds
+	const step = 5 // nodes replaced in each step, and its length in seconds
 	n := large(100)
 	w := healthy(t, n, func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
 	places := upTo(0, n)
@@ -254,8 +255,8 @@ func TestAPartitionIsSeenAndHeals(t *testing.T) {
 	require.Zero(t, s.views, w.seed())
 }
 
-// One who accuses everybody, after each one's newest sign of life, kills nobody, and soon nobody listens.
-func TestALiarKillsNobody(t *testing.T) {
+// A node that accuses all members, always citing their newest beats, causes no death and is soon ignored.
+func TestFalseAccuserCausesNoDeath(t *testing.T) {
 	w := healthy(t, large(40), asIs)
 	w.Slander(0)
 	s := w.sighted()
@@ -270,8 +271,9 @@ func TestALiarKillsNobody(t *testing.T) {
 	require.Less(t, s.views, 40*len(w.nodes)*len(w.nodes)/2, "%s", w.seed())
 }
 
-// A whole quorum says of everybody that its port refuses, among nodes that would believe that after 200 ms.
-func TestAQuorumOfLiarsKillsNobodyWhoTrustsThem(t *testing.T) {
+// A full quorum falsely reports that every member's port refuses connections, in a network where that would shorten the
+// timeout to 200 ms.
+func TestQuorumOfFalseAccusersCausesNoDeathInATrustedNetwork(t *testing.T) {
 	w := healthy(t, large(40), func(c *Config) { c.Liveness.Trusting, c.Latency = true, 200*time.Millisecond })
 	for node := range liveness.MaxQuorum {
 		w.Slander(node)
@@ -282,8 +284,8 @@ func TestAQuorumOfLiarsKillsNobodyWhoTrustsThem(t *testing.T) {
 	require.Empty(t, s.dead, w.seed())
 }
 
-// Old beats neither bring the dead back nor keep anybody from dying.
-func TestOldBeatsAreNoSignsOfLife(t *testing.T) {
+// Replayed beats neither revive a dead member nor prevent the detection of a crash.
+func TestReplayedBeatsAreNoProofOfLife(t *testing.T) {
 	w := healthy(t, large(40), asIs)
 	w.ReplayBeats(0)
 	w.run(10 * time.Second)
@@ -295,7 +297,7 @@ func TestOldBeatsAreNoSignsOfLife(t *testing.T) {
 	s.requireNobodyDied()
 }
 
-// Half of the network has no power any more. The others, which stay connected, find that out.
+// Half of the nodes lose power at once. The others stay connected, and must detect all the failures.
 func TestHalfOfTheNetworkThatFailsAtOnceIsFoundDead(t *testing.T) {
 	for name, crash := range map[string]func(w *world, node int){
 		"processes": func(w *world, node int) { w.Kill(node) },
@@ -317,7 +319,7 @@ func TestHalfOfTheNetworkThatFailsAtOnceIsFoundDead(t *testing.T) {
 	}
 }
 
-// The leaves are connected to the hub alone, which dies with them: none of their watchers is left.
+// The leaves are connected only to the hub, which crashes with them, so none of their neighbours survives.
 func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	const leaves = 6
 	n := large(60)
@@ -349,7 +351,7 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	for _, node := range dead {
 		w.Vanish(node)
 	}
-	seen.watch(2 * time.Minute) // nobody heard the leaves directly: it takes some background periods, of 21 s here
+	seen.watch(2 * time.Minute) // no survivor monitored the leaves directly, so this takes several background periods of 21 s
 	for i := leaves + 1; i < n; i++ {
 		require.Equal(t, leaves+1, w.Count(i, liveness.Dead), "node %d; %s", i, w.seed())
 	}

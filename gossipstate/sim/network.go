@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// edge is one link of the overlay, whether or not it stands.
+// edge is one link of the overlay, whether or not it is connected.
 type edge struct {
 	s       *Sim
 	nodes   [2]*node
-	at      [2]int // its place in the edges of each node
+	at      [2]int // its index in each node's edges
 	latency time.Duration
-	conn    *conn // the newest; nil before the first
-	dials   int   // counts them: only the newest goes on
+	conn    *conn // the latest connection; nil before the first
+	dials   int   // number of dials started; only the latest one continues
 
-	transient bool // it is not part of the overlay, so it carries only syncs, and nobody restores it
+	transient bool // it is not part of the overlay, so it carries only syncs, and is not redialled
 	shortcut  bool // it is transient, but also carries pushes
 }
 
@@ -35,10 +35,10 @@ func (s *Sim) link(a, b *node) {
 	s.edges = append(s.edges, e)
 }
 
-// delay is the time that one frame takes.
+// delay returns the transit time of one frame, with random jitter.
 func (e *edge) delay() time.Duration { return e.latency + e.s.within(e.s.cfg.Jitter) }
 
-// side is the end of e at which n is.
+// side returns the index of n in e.nodes.
 func (e *edge) side(n *node) int {
 	if e.nodes[0] == n {
 		return 0
@@ -46,7 +46,7 @@ func (e *edge) side(n *node) int {
 	return 1
 }
 
-// dial tries to set the link up in d, and again until one side is down or it stands.
+// dial tries to connect e after d, and retries until it is connected or one side is down.
 func (e *edge) dial(d time.Duration) {
 	e.dials++
 	dial := e.dials
@@ -57,7 +57,7 @@ func (e *edge) dial(d time.Duration) {
 		case e.s.separated(e.nodes[0], e.nodes[1]):
 			e.redial()
 		default:
-			e.s.after(2*e.delay(), nil, func() { e.dialled(dial, a, b) }) // a handshake
+			e.s.after(2*e.delay(), nil, func() { e.dialled(dial, a, b) }) // the handshake takes a round trip
 		}
 	})
 }
@@ -92,7 +92,7 @@ func (e *edge) dialled(dial int, a, b *process) {
 	case e.s.separated(e.nodes[0], e.nodes[1]), !exchangeLists(a, b):
 		e.redial()
 	default:
-		e.drop() // what is left of the one before
+		e.drop() // close the remains of the previous connection
 		e.conn = &conn{edge: e, procs: [2]*process{a, b}}
 		for side, p := range e.conn.procs {
 			e.conn.up[side] = true
@@ -117,16 +117,16 @@ type conn struct {
 	edge    *edge
 	procs   [2]*process
 	links   [2]*link
-	up      [2]bool // as that side sees it
+	up      [2]bool // whether each side considers the connection open
 	streams []*stream
 }
 
-// loseIn has a side notice in d that the connection is gone.
+// loseIn makes one side notice after d that the connection is lost.
 func (c *conn) loseIn(d time.Duration, side int) {
 	c.edge.s.after(d, c.procs[side], func() { c.lose(side) })
 }
 
-// lose ends the connection at one side; the other notices in its own time. Discovery then restores the link.
+// lose ends the connection at one side; the other side notices later. Discovery then restores the link.
 func (c *conn) lose(side int) {
 	if !c.up[side] {
 		return
@@ -142,7 +142,8 @@ func (c *conn) lose(side int) {
 	c.edge.redial()
 }
 
-// gone follows the end of the process at one side. Killed, it says nothing; stopped in good order it closes the connection.
+// gone handles the end of the process at one side. An orderly stop closes the connection. After a kill, the peer
+// notices only by IdleTimeout, unless Config.Resets is set.
 func (c *conn) gone(side int, orderly bool) {
 	if c.up[1-side] && c.procs[1-side].running() {
 		switch separated := c.edge.s.separated(c.edge.nodes[0], c.edge.nodes[1]); {
@@ -177,7 +178,7 @@ func (s *Sim) Partition(groups ...[]int) {
 	}
 }
 
-// loseParted ends a connection at both sides when nothing has passed over it for IdleTimeout.
+// loseParted ends a partitioned connection at both sides after IdleTimeout, unless the partition changes first.
 func (s *Sim) loseParted(c *conn) {
 	cut := s.cuts
 	s.after(s.cfg.IdleTimeout, nil, func() {
@@ -221,14 +222,14 @@ func (s *Sim) path(a, b *node) bool {
 // link is what a process knows about one connected peer.
 type link struct {
 	conn *conn
-	side int // ours
+	side int // this process's side of conn
 	peer *node
 	linkState
 }
 
 func (l *link) inOverlay() bool { return !l.conn.edge.transient }
 
-// other is the end of l that is not ours.
+// other returns the peer's side of the connection.
 func (l *link) other() int { return 1 - l.side }
 
 // SetLoss changes Config.Loss from now on. It returns an error, and changes nothing, if loss is out of range.

@@ -17,7 +17,7 @@ type Counters struct {
 	Pushes, PushBytes     uint64 // frames
 	Syncs                 uint64 // sessions started, including pulls and departures
 	SyncFrames, SyncBytes uint64
-	Beats, BeatBytes      uint64 // frames
+	Beats, BeatBytes      uint64 // beat frames and their bytes
 	BeatsForged           uint64 // failed verification; an unknown chain may have the same anchor name as a known one
 
 	Accusations uint64 // accusation lists published
@@ -137,12 +137,12 @@ func (s *Sim) ResetSpread() { s.spread = Spread{} }
 // Seen is a change of a member's status, as observed by one node.
 type Seen struct {
 	At         time.Duration
-	By, Member int // nodes
+	By, Member int // indexes of the observing node and of the member
 	From, To   liveness.Status
 	Generation wire.Generation // of the member, as By knew it
 }
 
-// maxSeen bounds the changes kept between two calls of Transitions. More are dropped.
+// maxSeen bounds the status changes kept between two calls of Transitions. Further ones are dropped.
 const maxSeen = 1 << 22
 
 // Transitions returns the status changes since the last call, in order.

@@ -77,7 +77,7 @@ func (s *Sim) Restart(node int, lostStore bool) {
 func (s *Sim) Replace(node int) int {
 	s.Kill(node)
 	old := s.nodes[node]
-	old.disk, old.host = volume{}, hostAnothers // nobody reads the disk again
+	old.disk, old.host = volume{}, hostAnothers // the disk is never read again
 	n := s.add(old.follows)
 	n.edges, old.edges = old.edges, nil
 	for _, e := range n.edges {
@@ -118,7 +118,7 @@ func (s *Sim) Leave(node int) {
 		return
 	}
 	p.leaving = &leaving{}
-	if !p.Me.Published { // nor a follower: nobody knows of it
+	if !p.Me.Published { // it is a follower or has never published, so no peer knows it
 		p.stop(true)
 		return
 	}
@@ -138,7 +138,7 @@ func (s *Sim) Leave(node int) {
 	p.leftAlone()
 }
 
-// tellLeaving syncs with a peer, and asks whether that holds this node's last version on members.
+// tellLeaving syncs with a peer, and asks whether the peer holds this node's last version on members.
 func (p *process) tellLeaving(l *link, last wire.Version) {
 	p.openSession(l, p.node.topics(), func(s *session) {
 		s.syncAll(func() {
@@ -157,7 +157,7 @@ func (p *process) told(_ *holder.Sync, ok bool) {
 	p.leftAlone()
 }
 
-// leftAlone stops the process when enough peers know that it leaves.
+// leftAlone stops the process once enough peers have confirmed its departure, or all have been tried.
 func (p *process) leftAlone() {
 	if l := p.leaving; p.running() && (l.told >= policy.LeavePeers || l.ended >= l.asked) {
 		p.s.after(0, p, func() { p.stop(true) })

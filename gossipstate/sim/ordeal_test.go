@@ -15,13 +15,14 @@ import (
 
 var benchSeed = flag.Uint64("seed", 1, "of the networks of the benchmarks of the failure detector")
 
-// The failure detector under faults, a virtual minute at a time: -benchtime 60x is an hour, ns/op the time that a minute takes.
-// Nobody who is well may die; the metrics say how many are suspected, and what it costs. Another -seed is another network.
+// BenchmarkLiveness runs the failure detector under faults, one virtual minute per iteration, so -benchtime 60x is an
+// hour. No healthy member may be declared dead. The metrics report false suspicions and costs. -seed selects another
+// network.
 //
-// Each member holds a row for each other one, so that 10,000 of them would take 250 GB. Of so many nodes 100 are members, and
-// suffer the faults; the others follow, and carry accusations and refutations.
+// Each member holds a row for every other one, so 10,000 members would take 250 GB. At that size only 100 nodes are
+// members and suffer the faults. The rest are followers, which carry accusations and refutations.
 //
-// Chains are of one strand unless a case says otherwise, so that an hour of faults has all of them renewed.
+// Unless a case says otherwise, chains have one strand, so that all are renewed within an hour.
 func BenchmarkLiveness(b *testing.B) {
 	for _, size := range []struct{ nodes, members int }{{32, 32}, {128, 128}, {200, 200}, {1000, 1000}, {10_000, 100}} {
 		n := size.members
@@ -42,11 +43,12 @@ func BenchmarkLiveness(b *testing.B) {
 			{"old beats", asIs, func(o *ordeal) { o.ReplayBeats(n / 2) }},
 			{"a partition", asIs, (*ordeal).divide},
 			{"late starts", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).missTheHealing},
-			// Chains of a minute: all are renewed while the network is cut, so that neither side can check the other's beats after it.
+			// Chains last a minute, so all are renewed during the partition, and neither side can then verify the
+			// other's beats.
 			{"new chains", func(c *Config) { c.Loss, c.Latency, c.BeatLength = 0.05, 200*time.Millisecond, 150 }, (*ordeal).divide},
 			{"all faults", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
 			{"long chains", func(c *Config) { longChains(c); c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
-			// The minutes of a liar take longest to simulate.
+			// Minutes with a false accuser are the slowest to simulate.
 			{"seldom a liar", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, func(o *ordeal) {
 				minute := o.steps / 6
 				o.everything()
@@ -72,7 +74,7 @@ func BenchmarkLiveness(b *testing.B) {
 					minutes++
 					b.Logf("minute %d: %d suspicions and %d deaths so far", minutes, o.episodes, len(o.dead))
 				}
-				o.requireHealthyLive() // not sooner: a run of hours is to show all that goes wrong in it
+				o.requireHealthyLive() // check only at the end, so that a long run reports all its failures
 				after := w.Total()
 				hours, seconds := float64(n*minutes)/60, float64(size.nodes*minutes)*60
 				b.ReportMetric(float64(o.episodes)/hours, "suspicions/node-h")
@@ -86,7 +88,8 @@ func BenchmarkLiveness(b *testing.B) {
 	}
 }
 
-// A machine falls silent in a network in which nothing else happens: that is found no later among many than among few.
+// BenchmarkSilence silences one machine in an idle network. Detection should take no longer in a large network than in
+// a small one.
 func BenchmarkSilence(b *testing.B) {
 	for _, n := range []int{128, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -108,15 +111,15 @@ func BenchmarkSilence(b *testing.B) {
 	}
 }
 
-// ordeal is what happens to a network under test. The first nodes freeze, the last ones restart.
+// ordeal injects faults into a network. The first nodes freeze, and the last ones restart.
 type ordeal struct {
 	*sightings
-	frozen   int // how many freeze, the first ones
+	frozen   int // number of nodes that freeze
 	restarts int
 	renewals int
-	down     int   // that is about to start again; 0: none
-	anew     []int // that started again since just before the last cut
-	steps    int   // of 10 s
+	down     int   // the node that restarts next, or 0
+	anew     []int // the nodes that have restarted since just before the last partition
+	steps    int   // number of 10 s steps so far
 }
 
 func (o *ordeal) requireHealthyLive() {
@@ -125,11 +128,11 @@ func (o *ordeal) requireHealthyLive() {
 	}
 }
 
-// longChains has chains as long as those of a real node.
+// longChains sets the chain length of a real node.
 func longChains(c *Config) { c.BeatLength = c.Liveness.ChainLength(rand.New(rand.NewPCG(c.Seed, 0))) }
 
-// renew has one member after the other renew its chain, as often as in a network that has run for long: else none would in a run
-// that is shorter than a chain.
+// renew makes the members renew their chains in turn, at the rate of a long-running network. Otherwise none would in a
+// run that is shorter than a chain.
 func (o *ordeal) renew() {
 	o.steps++
 	life := time.Duration(o.cfg.BeatLength) * o.cfg.Liveness.BeatInterval
@@ -147,7 +150,7 @@ func (o *ordeal) freeze(n int) {
 	}
 }
 
-// divide cuts a tenth of the nodes off for 20 s of every minute.
+// divide partitions a tenth of the nodes from the rest for 20 s of every minute.
 func (o *ordeal) divide() {
 	n := o.members()
 	switch o.steps % 6 {
@@ -158,15 +161,15 @@ func (o *ordeal) divide() {
 		o.Partition(o.apart)
 	case 3:
 		o.Heal()
-	case 4: // Beats of the others reach everybody within three seconds, who may have been frozen for four: until then they are dead.
+	case 4: // Beats take up to 3 s to reach all nodes, which may also be frozen for 4 s, so check no earlier.
 		o.checkTogether()
 		o.apart = nil
 	}
 	o.steps++
 }
 
-// missTheHealing is divide, with a twentieth of the nodes killed before they have heard all about the healing, and started again 10 s
-// later. Every other one loses its store.
+// missTheHealing is like divide, but also kills a twentieth of the nodes before they have caught up with the healing,
+// and restarts them 10 s later. Every second one loses its store.
 func (o *ordeal) missTheHealing() {
 	n := o.members()
 	for _, node := range upTo(n-n/20, n) {
@@ -182,8 +185,8 @@ func (o *ordeal) missTheHealing() {
 	o.divide()
 }
 
-// checkTogether checks that nobody on one side of a healed cut is dead to anybody on the other. Who started again meanwhile may be:
-// syncs tell it, among hundreds of other changes, which took 12 s once, with 5 % of all packets lost.
+// checkTogether checks that, after a partition has healed, no node lists a member of the other side as dead. It exempts
+// restarted nodes, whose status spreads by syncs among hundreds of other changes. That once took 12 s at 5 % loss.
 func (o *ordeal) checkTogether() {
 	fit := func(node int) bool { return o.Up(node) && !slices.Contains(o.anew, node) }
 	notDead := func(member, to int) {
@@ -204,8 +207,8 @@ func (o *ordeal) checkTogether() {
 	}
 }
 
-// everything is a twentieth that freezes, restarts and old beats all the time; and in turn a minute in which a fifth of all
-// packets is lost, one with a partition, and one with a liar.
+// everything combines all faults. Throughout, a twentieth of the nodes freeze, nodes restart, and old beats are
+// replayed. In addition, the minutes cycle through 20 % packet loss, a partition, and a false accuser.
 func (o *ordeal) everything() {
 	n := o.members()
 	o.freeze(n / 20)
@@ -224,7 +227,7 @@ func (o *ordeal) everything() {
 	}
 }
 
-// restart kills one node after the other, every other time, and starts it again the time after.
+// restart alternates between killing the next node and starting it again.
 func (o *ordeal) restart() {
 	if o.down != 0 {
 		o.Restart(o.down, o.restarts%2 == 0)

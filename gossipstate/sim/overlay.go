@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// overlay is a random connected graph in which each of n nodes has degree links, as pairs: a union of random circles
-// through all nodes, and of a random matching for an odd degree. A node may lack a link where n or chance does not allow it.
+// overlay returns the edges of a random connected graph of n nodes with the given degree: a union of random cycles
+// through all nodes, plus a random matching if the degree is odd. A node may have fewer edges, because of n or by
+// chance.
 func overlay(n, degree int, rng *rand.Rand) [][2]int {
 	g := &graph{linked: map[[2]int]bool{}}
 	if degree >= n-1 {
@@ -45,8 +46,8 @@ func (g *graph) add(a, b int) {
 	}
 }
 
-// circle is a random order of the nodes in which, if a few tries allow it, no neighbours are linked already. A step that is
-// taken already is avoided by reversing a random segment.
+// circle returns a random cycle through all nodes that, within a limited number of tries, uses no existing edge. It
+// removes an existing edge from the cycle by reversing a random segment.
 func (g *graph) circle(n int, rng *rand.Rand) []int {
 	c := rng.Perm(n)
 	for try := 0; try < 100*n; try++ {
@@ -58,7 +59,7 @@ func (g *graph) circle(n int, rng *rand.Rand) []int {
 			if !g.has(c[n-1], c[0]) {
 				return c
 			}
-			c = append(c[1:], c[0]) // bring the last step inside
+			c = append(c[1:], c[0]) // rotate, so that the closing edge is inside the slice
 			continue
 		}
 		j := rng.IntN(n - 1)
@@ -72,7 +73,7 @@ func (g *graph) circle(n int, rng *rand.Rand) []int {
 	return c
 }
 
-// match links nodes in the order given, each with the next free one that it is not linked to.
+// match pairs the nodes in the given order, each with the next unpaired node to which it has no edge yet.
 func (g *graph) match(order []int) {
 	for len(order) > 1 {
 		a := order[0]

@@ -11,7 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// writeInTurn has the nodes write new keys in turn. It returns, sorted, the time that each key took to reach all of them.
+// writeInTurn makes the nodes write new keys in turn. It returns, sorted, the time that each key took to reach all of
+// them.
 func (w *world) writeInTurn(nodes []int, perSecond int, length time.Duration) (delays []time.Duration) {
 	type write struct {
 		owner *node

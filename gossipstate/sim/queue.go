@@ -4,11 +4,11 @@ package sim
 
 import "time"
 
-// event is something that happens at a time of its own.
+// event is an action that is scheduled for a virtual time.
 type event struct {
 	at    time.Duration // since the start of the run
-	seq   uint64        // order among events of one time
-	to    *process      // whose event it is: void once that process is gone. Nil: the network's own
+	seq   uint64        // orders events with the same time
+	to    *process      // the event is discarded if this process has ended; nil for an event of the network
 	do    func()
 	first bool // it does not wait in the run queue of its process
 }
@@ -17,7 +17,7 @@ func (e *event) before(other *event) bool {
 	return e.at < other.at || e.at == other.at && e.seq < other.seq
 }
 
-// queue is a binary heap of events, the next one first.
+// queue is a binary heap of events, the earliest first.
 type queue []event
 
 func (q *queue) push(e event) {

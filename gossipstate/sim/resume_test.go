@@ -12,9 +12,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// A joiner fetches everything over streams that break at one frame after the other. What it has taken it is not sent again, be
-// it an owner's whole copy or the parts of a large one.
-func TestAJoinerIsSentEverythingOnceHoweverItsStreamsBreak(t *testing.T) {
+// A joining node fetches all state over streams that keep breaking. It must not be sent anything again that it has
+// received, whether an owner's whole copy or the parts of a large one.
+func TestJoiningNodeGetsNoUpdateTwiceDespiteBrokenStreams(t *testing.T) {
 	t.Parallel()
 	const nodes, keys = 10, 1000
 	for _, every := range []int{0, 2, 3, 5} {
@@ -22,13 +22,13 @@ func TestAJoinerIsSentEverythingOnceHoweverItsStreamsBreak(t *testing.T) {
 	}
 }
 
-// requireSentOnce checks what it took to join a network of that many keys over streams that broke every so many frames.
+// requireSentOnce checks the cost of joining a network with the given number of keys. every is as for join.
 func requireSentOnce(t tester, every, keys int, j joined) {
 	t.Helper()
 	require.Equal(t, keys+largeKeys, j.entries)
 	require.Equal(t, every > 0, j.breaks > 0, "streams broke")
 	require.Zero(t, j.twice, "broken every %d frames: %+v", every, j)
-	// A break may overtake the updates sent just before it, which then have to come again.
+	// A reset may overtake the updates sent just before it, which must then be sent again.
 	require.LessOrEqual(t, j.parts, j.breaks*every, "broken every %d frames: %+v", every, j)
 	require.LessOrEqual(t, j.repeats, maxRepeats*j.entries, "broken every %d frames: %+v", every, j)
 	if every == 0 {
@@ -37,26 +37,26 @@ func requireSentOnce(t tester, every, keys int, j joined) {
 	}
 }
 
-// largeKeys is how many keys of the most that a value may hold come on top, all of one owner.
+// largeKeys is the number of additional keys with values of the maximum size, all of one owner.
 const largeKeys = 12
 
-// maxRepeats is how often a joiner gets everything besides the first time: its own syncs wait for one another, but peers do not
-// wait for those of others. Measured over some seeds: 0 to 2 times, and 1.4 to 4.2 with broken streams. It was 13 times when no
-// sync waited.
+// maxRepeats is how many extra times a joining node may receive the whole state. Its own syncs wait for one another,
+// but those that peers start do not. Measured over several seeds: 0 to 2, and 1.4 to 4.2 with broken streams. It was 13
+// when no sync waited.
 const maxRepeats = 6
 
-// joined is what it took to join.
+// joined records the cost of joining.
 type joined struct {
-	entries int // that came
-	repeats int // entries that came again
+	entries int // entries received
+	repeats int // entries received more than once
 	twice   int // updates of copies that the joiner held when the session began
-	parts   int // updates of the large owner with an entry that was sent long enough before the session to have come
+	parts   int // updates of the large owner that repeat an entry which should have arrived before the session began
 	breaks  int
 	took    time.Duration
 }
 
-// join has a node join a network that holds keys, and an owner of several frames, without rumors; every so many update frames
-// that come to it its stream breaks, 0: none.
+// join adds a node to a network without rumors, which holds the given number of keys and one owner that needs several
+// frames. every is the number of update frames after which the node's streams break; 0 means never.
 func join(t tester, nodes, keys, every int) joined {
 	t.Helper()
 	cfg := small(1, nodes+1)

@@ -10,17 +10,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// rumor is one message on the gossip topic, as its author made it.
+// rumor is one gossipsub message, as its author published it.
 type rumor struct {
 	number   int
 	topic    int
 	author   *node
 	data     []byte
 	at       time.Duration
-	verified *wire.Verified // nil: not yet, or not to be kept
+	verified *wire.Verified // cached result of verification; nil until then, or if caching is off
 }
 
-// wakePublisher has this node's changes of t go out: the first ones at once, then what has gathered in each window.
+// wakePublisher schedules the sending of this node's changes of t: the first ones at once, then one batch per window.
 func (p *process) wakePublisher(t *topic) {
 	if t.waking {
 		return
@@ -64,7 +64,7 @@ func (p *process) publish(t *topic) {
 	p.forward(r, nil, 0)
 }
 
-// forward sends r over every link but the one it came by. hops is how far it has come.
+// forward sends r over every link except the one on which it arrived. hops is the number of hops so far.
 func (p *process) forward(r *rumor, from *link, hops int) {
 	for _, l := range p.links {
 		if l != from && l.takes(r) {
@@ -78,7 +78,7 @@ func (l *link) takes(r *rumor) bool {
 	return l != nil && l.inOverlay() && l.peer != r.author && l.peer.holds(r.topic)
 }
 
-// sendRumor sends r once, or more or less by chance.
+// sendRumor sends r over l, where it may be lost or duplicated at random.
 func (l *link) sendRumor(r *rumor, hops int) {
 	p := l.conn.procs[l.side]
 	s := p.s
@@ -89,7 +89,7 @@ func (l *link) sendRumor(r *rumor, hops int) {
 		return
 	}
 	if l.conn.procs[l.other()].topic[r.topic].seen.has(r.number) {
-		s.spread.Redundant++ // it will still have it when this comes
+		s.spread.Redundant++ // the peer has seen it already, so skip the delivery
 	} else {
 		l.deliver(r, hops, false)
 	}
@@ -98,7 +98,7 @@ func (l *link) sendRumor(r *rumor, hops int) {
 	}
 }
 
-// deliver has r arrive at the other side. again: past the memory of what was seen.
+// deliver schedules the arrival of r at the peer. If again is set, r bypasses the peer's cache of seen messages.
 func (l *link) deliver(r *rumor, hops int, again bool) {
 	to := l.conn.procs[l.other()]
 	l.conn.edge.s.after(l.conn.edge.transit(l.side, len(r.data)), to, func() {
@@ -129,7 +129,7 @@ func (s *Sim) Replay(node int, speed float64) (sent int, takes time.Duration) {
 	return sent, takes
 }
 
-// rumorCame takes in r and passes it on when its validator accepts it. again: past the memory of what was seen.
+// rumorCame handles a received rumor, and forwards it if the validator accepts it. again is as for deliver.
 func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 	t := p.topic[r.topic]
 	if fresh := t.seen.add(r.number); !fresh && !again {
@@ -152,7 +152,7 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 	}
 }
 
-// verifyRumor decodes and verifies r, once for all nodes if Config.VerifyOnce says so.
+// verifyRumor decodes and verifies r. With Config.VerifyOnce, it does so only once for all nodes.
 func (s *Sim) verifyRumor(t *topic, r *rumor) (*wire.Verified, error) {
 	if r.verified != nil {
 		return r.verified, nil
@@ -164,11 +164,11 @@ func (s *Sim) verifyRumor(t *topic, r *rumor) (*wire.Verified, error) {
 	return v, err
 }
 
-// maxVerified bounds how many verified updates are remembered. Beyond it all are forgotten.
+// maxVerified bounds the cache of verified updates. The cache is cleared when it is full.
 const maxVerified = 1 << 16
 
-// verify encodes, decodes and verifies u as every receiver does. With Config.VerifyOnce an update that was verified on its
-// topic already, byte for byte, is not verified again.
+// verify encodes, decodes and verifies u, as every receiver does. With Config.VerifyOnce, it skips the verification if
+// the same bytes were already verified on the topic.
 func (s *Sim) verify(t *topic, u *wire.Update) (*wire.Verified, error) {
 	return s.verifyEncoded(t, wire.MarshalUpdate(u))
 }

@@ -60,7 +60,7 @@ func (p *process) serveSync(st *stream) receiver {
 	return s
 }
 
-// linkOf is p's link to the other side.
+// linkOf returns p's link to the other side of the stream.
 func (st *stream) linkOf(p *process) *link { return st.conn.links[st.conn.edge.side(p.node)] }
 
 func (s *session) send(frames ...*wire.SyncFrame) {
@@ -134,7 +134,7 @@ func (s *session) failed(err error) bool {
 	return err != nil
 }
 
-// timeouts breaks sessions and beat streams on which nothing came for too long.
+// timeouts aborts the sessions and beat streams that have received nothing for too long.
 func (p *process) timeouts(now time.Time) {
 	for _, s := range slices.Clone(p.sessions) {
 		if now.Sub(s.heard) > policy.SyncTimeout {

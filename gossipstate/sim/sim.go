@@ -21,7 +21,7 @@ const (
 // Sim is one simulated network. Make one with New; it is not safe for concurrent use.
 type Sim struct {
 	cfg   Config
-	rng   *rand.Rand // of the network; each process has its own
+	rng   *rand.Rand // for the network; each process has its own
 	clock time.Duration
 	queue queue
 	seq   uint64
@@ -34,17 +34,17 @@ type Sim struct {
 	maxMemory int         // of each node
 	watcher   watcher     // may be nil
 
-	sides    []int         // partition that each node is in; nil: the network is whole
-	parted   time.Duration // when that last changed
-	cuts     int           // how often it did
-	rumors   int           // published so far
-	captured []*rumor      // while capture is set
+	sides    []int         // the side of the partition that each node is on; nil if there is no partition
+	parted   time.Duration // when sides last changed
+	cuts     int           // how often sides has changed
+	rumors   int           // number of rumors published so far
+	captured []*rumor      // the rumors published while capture is set
 	capture  bool
 	verified map[[32]byte]*wire.Verified
 	seen     []Seen
 	spread   Spread
 
-	breaks func(st *stream, side int) bool // whether a stream breaks instead of carrying its next frame from side; nil: no
+	breaks func(st *stream, side int) bool // reports whether a stream breaks instead of carrying its next frame from side; may be nil
 	// geography returns the latency between two nodes, for new edges. If it is nil, latencies are random.
 	geography func(a, b int) time.Duration
 
@@ -76,7 +76,8 @@ func New(cfg Config) (*Sim, error) {
 	return s, nil
 }
 
-// lay links the nodes: in one overlay of all, and where some follow, in another one of the members, over which they beat.
+// lay builds an overlay of all nodes. If there are followers, it adds a second one of only the members, for their
+// beats.
 func (s *Sim) lay() {
 	linked := map[[2]int]bool{}
 	for _, pair := range overlay(s.cfg.Nodes, s.cfg.Degree, s.rng) {
@@ -93,7 +94,7 @@ func (s *Sim) lay() {
 	}
 }
 
-// add makes a further node.
+// add creates another node.
 func (s *Sim) add(follows bool) *node {
 	n := newNode(s, len(s.nodes), follows)
 	s.nodes = append(s.nodes, n)
@@ -101,7 +102,7 @@ func (s *Sim) add(follows bool) *node {
 	return n
 }
 
-// members is how many nodes are, the first ones.
+// members returns the number of members. They are the first nodes, and the followers come after them.
 func (s *Sim) members() int { return s.cfg.Nodes - s.cfg.Followers }
 
 // epoch is the wall time at which every run starts.
@@ -133,7 +134,7 @@ func (s *Sim) Run(until time.Duration) error {
 // RunFor advances the simulation by d, like Run.
 func (s *Sim) RunFor(d time.Duration) error { return s.Run(s.clock + d) }
 
-// pollEvery is how often RunUntil looks.
+// pollEvery is how often RunUntil tests its condition.
 const pollEvery = 10 * time.Millisecond
 
 // RunUntil advances the simulation until done returns true, for at most d, and returns how long that took. It calls done every 10 ms. ok
@@ -177,7 +178,8 @@ func (s *Sim) step() {
 	}
 }
 
-// after has do happen in d. It is an event of the process to: void once that is gone, put off while it is frozen.
+// after schedules do to run after d in the process to. It is discarded if that process ends, and delayed while it is
+// frozen.
 func (s *Sim) after(d time.Duration, to *process, do func()) {
 	s.seq++
 	s.queue.push(event{at: s.clock + d, seq: s.seq, to: to, do: do})
@@ -188,7 +190,7 @@ func (s *Sim) note(x uint64) {
 	s.trace = (bits.RotateLeft64(s.trace, 29) ^ x) * 0x9e3779b97f4a7c15
 }
 
-// within is a random duration from 0 up to d.
+// within returns a random duration in [0, d).
 func (s *Sim) within(d time.Duration) time.Duration {
 	if d <= 0 {
 		return 0
@@ -196,7 +198,8 @@ func (s *Sim) within(d time.Duration) time.Duration {
 	return time.Duration(s.rng.Int64N(int64(d)))
 }
 
-// chance is true with probability p. It draws nothing for 0, so that a fault that is off does not shift the others.
+// chance returns true with probability p. It draws no random number for 0, so that a disabled fault does not affect
+// others.
 func (s *Sim) chance(p float64) bool { return p > 0 && s.rng.Float64() < p }
 
 // Violation is a violated invariant. Its text includes the seed and the time needed to reproduce it.
@@ -210,7 +213,7 @@ func (v *Violation) Error() string {
 	return fmt.Sprintf("seed %d at %s: %s", v.Seed, v.At, v.What)
 }
 
-// fail ends the run. The first violation counts.
+// fail ends the run with a violation. Only the first one is kept.
 func (s *Sim) fail(format string, args ...any) {
 	if s.violation == nil {
 		s.violation = &Violation{Seed: s.cfg.Seed, At: s.clock, What: fmt.Sprintf(format, args...)}

@@ -7,49 +7,49 @@ import (
 	"time"
 )
 
-// stream is an ordered stream of frames over a connection. What is lost is sent again, and what was sent after it waits.
+// stream is an ordered stream of frames over a connection. A lost frame is retransmitted, and delays the later ones.
 type stream struct {
 	conn   *conn
-	accept func(*process, *stream) receiver // at side 1 - opener, on the first frame; nil result: refused
+	accept func(*process, *stream) receiver // called at the accepting side on the first frame; returns nil to refuse
 	ends   [2]end
 }
 
 // end is one side of a stream.
 type end struct {
-	receiver receiver // nil: not open yet, or closed
-	closed   bool     // this side expects nothing more
-	over     bool     // nothing passes here any more
+	receiver receiver // nil before the stream is open, and after it is closed
+	closed   bool     // this side expects no more frames
+	over     bool     // the stream has ended at this side, in both directions
 	sending
 }
 
-// receiver takes what arrives at one end of a stream.
+// receiver handles the frames that arrive at one end of a stream.
 type receiver interface {
 	receive(frame any)
-	// ended: the other side closed the stream after its last frame (clean), or it broke.
+	// ended is called when the other side has closed the stream after its last frame (clean), or the stream has broken.
 	ended(clean bool)
 }
 
-// sending is the direction of a stream that begins at an end.
+// sending is the state of the outgoing direction at one end of a stream.
 type sending struct {
 	waiting []packet
-	tries   int           // of the first one; over 0: a time-out runs
-	last    time.Duration // arrival of the one before
+	tries   int           // losses of the first waiting packet; if above 0, a retransmission timer is running
+	last    time.Duration // arrival time of the previous packet
 }
 
 type packet struct {
-	frame any // closing ends the stream
+	frame any // a frame of type closing ends the stream
 	size  int // bytes
 }
 
 type closing struct{}
 
 const (
-	retryMin = 25 * time.Millisecond // on top of three latencies: QUIC's PTO with a steady round trip
+	retryMin = 25 * time.Millisecond // added to three latencies, which gives QUIC's PTO for a steady round trip
 	retryMax = 3 * time.Second       // guess
-	streamed = 2                     // bytes of the length before each frame
+	streamed = 2                     // bytes of each frame's length prefix
 )
 
-// open begins a stream over l. Its other side learns of it with the first frame.
+// open opens a stream over l. The other side accepts it when the first frame arrives.
 func (l *link) open(r receiver, accept func(*process, *stream) receiver) *stream {
 	st := &stream{conn: l.conn, accept: accept}
 	st.ends[l.side].receiver = r
@@ -70,7 +70,7 @@ func (st *stream) send(side int, frame any, size int) int {
 	return size + streamed
 }
 
-// pump sends what waits at side, up to the first that is lost.
+// pump sends the packets that wait at side, until one is lost.
 func (st *stream) pump(side int) {
 	s, e := st.conn.edge.s, &st.ends[side]
 	for len(e.waiting) > 0 {
@@ -99,8 +99,8 @@ func (st *stream) pump(side int) {
 	e.waiting = nil
 }
 
-// lost reports whether a packet is lost: what is sent again after a time-out goes twice (RFC 9002, section 6.2.4, as quic-go
-// does it).
+// lost reports whether a packet is lost. A retransmission (again) is sent twice, as in quic-go, so both copies must be
+// lost. See RFC 9002, section 6.2.4.
 func (s *Sim) lost(again bool) bool {
 	first := s.chance(s.cfg.Loss)
 	return first && (!again || s.chance(s.cfg.Loss))
@@ -128,13 +128,14 @@ func (st *stream) arrived(side int, p packet) {
 	e.receiver.receive(p.frame)
 }
 
-// close ends the stream for side, which expects nothing more; the other side learns of it after what was sent before.
+// close closes the stream at side, which expects no more frames. The other side sees the close after all earlier
+// frames.
 func (st *stream) close(side int) {
 	st.send(side, closing{}, 0)
 	st.ends[side].receiver, st.ends[side].closed = nil, true
 }
 
-// reset breaks the stream at side, which is not told, and as soon as may be at the other.
+// reset breaks the stream at side without notifying its receiver, and at the other side as soon as possible.
 func (st *stream) reset(side int) {
 	if !st.ends[side].over {
 		st.ends[side].receiver = nil
@@ -150,7 +151,7 @@ func (st *stream) resetFrom(side int) {
 	}
 }
 
-// ended ends the stream at side and tells its receiver.
+// ended ends the stream at side, and notifies its receiver.
 func (st *stream) ended(side int, clean bool) {
 	e := &st.ends[side]
 	if e.over {

@@ -38,7 +38,8 @@ func (a arrivals) ratio(percent int) float64 {
 	return float64(a.took[i]) / float64(a.direct[i])
 }
 
-// writeToEach has each of the nodes write one value, at most ten a second in all, and measures its way to the others.
+// writeToEach makes each of the nodes write one value, at most ten a second in all, and measures its delay to the
+// others.
 func (w *world) writeToEach(nodes []int, valueBytes int) (a arrivals) {
 	for _, writer := range nodes {
 		key, began := fmt.Sprint("key/", w.writes), w.Now()
@@ -126,8 +127,9 @@ func TestNodesOnOneSitePublishOnceAndTryNoShortcuts(t *testing.T) {
 	require.False(t, slices.ContainsFunc(w.edges, func(e *edge) bool { return e.shortcut }))
 }
 
-// The liars seem to have no distance between them, which attracts many paths. A large value has no second parent.
-func TestLiarsAboutDistanceCostOnlyTimeAndAreRoutedAround(t *testing.T) {
+// The malicious nodes have almost no latency between them, which attracts many paths. A large value has no second
+// parent.
+func TestFalseRoundTripsOnlyDelayChangesAndAreRoutedAround(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const nodes, liars, largeValue = 28, 4, 4000
