@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// filled makes a store of owners with 100 entries of 32 bytes each and returns its path.
+// filled creates a store in which each owner has 100 entries of 32 bytes, and returns its path.
 func filled(b *testing.B, entries int) string {
 	path := filepath.Join(b.TempDir(), "state.db")
 	s, _, err := open(path, start, testOptions)
@@ -28,9 +28,9 @@ func filled(b *testing.B, entries int) string {
 	return path
 }
 
-// BenchmarkCommit is one changed key of one owner, fsync included, in stores of several sizes.
+// BenchmarkCommit measures committing one changed key, including fsync, in stores of several sizes.
 func BenchmarkCommit(b *testing.B) {
-	b.Run("limit=write+fsync", func(b *testing.B) { // what the disk takes for one page, without a store
+	b.Run("limit=write+fsync", func(b *testing.B) { // the baseline: writing and syncing one page, without a store
 		f, err := os.Create(filepath.Join(b.TempDir(), "page"))
 		require.NoError(b, err)
 		defer f.Close()

@@ -29,14 +29,14 @@ type Write struct {
 	Owner    wire.ID
 	Signed   wire.SignedDigest // replaces the stored digest; required unless Drop is set
 	LastLife time.Time         // replaces the stored time, in whole milliseconds; zero if unknown
-	Known    time.Time         // likewise
+	Known    time.Time         // replaces the stored time, like LastLife
 	Put      []wire.Entry      // each must pass Entry.Check
 	Delete   []string          // keys to delete; a missing key is not an error
 	Reset    bool              // delete all entries first, so that Put is the whole copy
 	Drop     bool              // delete the owner from this topic; Put, Delete and Reset must be unset
 }
 
-// check refuses what could not be stored or read back.
+// check returns an error if w could not be stored or read back.
 func (w *Write) check() error {
 	if err := wire.CheckName("topic", w.Topic); err != nil {
 		return err
@@ -195,8 +195,8 @@ func (s *Store) Load(topic string, each func(Copy) error) error {
 	}
 }
 
-// readCopy reads the first owner at or after from; nil when there is none. next is where the one after it begins; nil when
-// it is the last.
+// readCopy reads the copy of the first owner at or after the key from, or returns nil if there is none. next is the
+// first key of the following owner, or nil.
 func readCopy(b *bbolt.Bucket, topic string, name, from []byte) (c *Copy, next []byte) {
 	cursor := b.Cursor()
 	k, v := cursor.Seek(from)

@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// A test binary that finds one of these in its environment is the child of a test.
+// If one of these environment variables is set, the test binary runs as the child process of a test.
 const (
 	crashChildEnv = "P2PNODE_TEST_STORE_CRASH"
 	fullDiskEnv   = "P2PNODE_TEST_STORE_FULL_DISK"
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// step is the n-th commit of the crash test, the same every time. The digest of owner 0 counts them.
+// step returns the n-th commit of the crash test, deterministically. The version of owner 0 counts the commits.
 func step(n int) []Write {
 	rng := rand.New(rand.NewPCG(uint64(n), 0))
 	v := wire.Version(n)
@@ -53,7 +53,7 @@ func step(n int) []Write {
 	return batch
 }
 
-// steps is how many commits the store has seen.
+// steps returns how many commits the store contains.
 func steps(s *Store) (n int, err error) {
 	err = s.Load("main", func(c Copy) error {
 		if c.Owner != owner(0) {
@@ -66,7 +66,7 @@ func steps(s *Store) (n int, err error) {
 	return n, err
 }
 
-// commitForEver acknowledges, on standard output, a generation and then every commit, until it is killed.
+// commitForEver issues a generation and then commits until it is killed. It acknowledges each step on standard output.
 func commitForEver(path string) error {
 	s, damaged, err := Open(path, time.Now())
 	if err != nil || damaged != nil {
@@ -90,14 +90,14 @@ func commitForEver(path string) error {
 	}
 }
 
-// acknowledged is what a killed child had said was done.
+// acknowledged is what a child had acknowledged before it was killed.
 type acknowledged struct {
 	generation wire.Generation
 	commits    int
 }
 
-// runAndKill runs a child until it has acknowledged that many lines, kills it a random instant later, and returns the last
-// it said.
+// runAndKill runs a child until it has printed the given number of lines, kills it a random moment later, and returns
+// its last acknowledgement.
 func runAndKill(t *testing.T, path string, lines, spin int, ack acknowledged) acknowledged {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), crashChildEnv+"="+path)

@@ -17,7 +17,7 @@ import (
 
 var sampleTopics = []string{"inline", "main", "members"}
 
-// sample is the image of a store with every kind of page, and what it held before and after its last commit.
+// sample is the image of a store file with every kind of page, and its contents before and after its last commit.
 type sample struct {
 	image         []byte
 	before, after []Copy // of all sampleTopics
@@ -84,11 +84,12 @@ func loadTopics(t testing.TB, s *Store) []Copy {
 	return all
 }
 
-// outcome counts what became of damaged images.
+// outcome counts the results of opening damaged images.
 type outcome struct{ quarantined, rolledBack, named, harmless int }
 
-// open opens a damaged image and requires that no loss goes unsaid: the file is moved aside, or it is one commit old and
-// said to be, or the damaged records are named, or nothing is missing. In any case the store takes commits afterwards.
+// open opens a damaged image, and requires that any loss is reported: the file is renamed, or is reported as one commit
+// old, or the damaged records are listed, or nothing is missing. In every case the store must accept commits
+// afterwards.
 func (o *outcome) open(t *testing.T, sample sample, image []byte, what string) {
 	dir, err := os.MkdirTemp(memoryDir(), "store")
 	require.NoError(t, err)
@@ -138,8 +139,8 @@ func (o *outcome) open(t *testing.T, sample sample, image []byte, what string) {
 	require.NoError(t, s.Close(), what)
 }
 
-// memoryDir is a file system in memory where there is one, for the tests that open thousands of files: fsync costs nothing
-// there. "" is the usual place.
+// memoryDir returns a directory in memory, where fsync is free, for the tests that open thousands of files. If there is
+// none it returns "", the default temporary directory.
 func memoryDir() string {
 	const shm = "/dev/shm"
 	if info, err := os.Stat(shm); err != nil || !info.IsDir() {
@@ -187,7 +188,7 @@ func digestsOf(copies []Copy, id wire.ID) (all []wire.SignedDigest) {
 	return all
 }
 
-func TestATruncatedFileIsMovedAside(t *testing.T) {
+func TestTruncatedFileIsRenamedAsDamaged(t *testing.T) {
 	s := makeSample(t)
 	h := headerOf(s.image)
 	used := h.pages * h.pageSize
@@ -203,7 +204,7 @@ func TestATruncatedFileIsMovedAside(t *testing.T) {
 	require.Equal(t, len(cuts)-4, o.quarantined, "all but the empty file and those which keep every page")
 }
 
-// sampleAt is what the image cut at that offset is known to hold: a file of no bytes is a new store.
+// sampleAt returns the expected contents of the image truncated at cut. An empty file is a new store.
 func sampleAt(s sample, cut, used int) sample {
 	if cut == 0 {
 		return sample{}
@@ -220,7 +221,7 @@ func TestFlippedBitsAreNoticed(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var bits []int
 	for page := 0; page < used; page += h.pageSize {
-		for i := range 16 + 48 { // the page's own header and its first elements, one bit of each byte
+		for i := range 16 + 48 { // flip one bit in each byte of the page's header and first elements
 			bits = append(bits, 8*(page+i)+rng.IntN(8))
 		}
 	}
@@ -239,7 +240,7 @@ func TestFlippedBitsAreNoticed(t *testing.T) {
 	require.Positive(t, o.named)
 }
 
-func TestPagesOfRubbishAreNoticed(t *testing.T) {
+func TestOverwrittenPagesAreDetected(t *testing.T) {
 	s := makeSample(t)
 	h := headerOf(s.image)
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -291,11 +292,11 @@ func TestALostHeaderPageLosesNoGeneration(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, g+1, next)
 		require.NoError(t, s.Close())
-		openAt(t, path) // both headers are whole again
+		openAt(t, path) // both headers are intact again
 	}
 }
 
-func TestADamagedRecordIsNamedAndCostsNoOther(t *testing.T) {
+func TestDamagedRecordIsReportedAndOthersSurvive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	s := openAt(t, path)
 	require.NoError(t, s.Commit([]Write{
@@ -333,7 +334,7 @@ func TestADamagedRecordIsNamedAndCostsNoOther(t *testing.T) {
 	require.Equal(t, []string{"v2 b=again", "v1 a=CCCC"}, summaries(t, load(t, s, "main")))
 }
 
-func TestEntriesWithoutADigestAreNamed(t *testing.T) {
+func TestEntriesWithoutADigestAreReportedAsDamaged(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Commit([]Write{put("main", owner(1), 1, entry("a", "1", 1)), put("main", owner(2), 1)}))
 	removeRecord(t, s, "main", recordKey(owner(1), ""))
@@ -344,7 +345,7 @@ func TestEntriesWithoutADigestAreNamed(t *testing.T) {
 	require.Empty(t, got[1].Damaged)
 }
 
-func TestAFileCutUnderARunningStoreIsAnErrorNotACrash(t *testing.T) {
+func TestTruncatingAnOpenStoreIsAnErrorNotACrash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	s, _, err := open(path, start, testOptions)
 	require.NoError(t, err)

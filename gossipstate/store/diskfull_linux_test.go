@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// TestAFullDisk runs itself again where it may mount a small file system: in a user and mount namespace of its own.
+// TestAFullDisk runs itself again in a new user and mount namespace, where it may mount a small file system.
 func TestAFullDisk(t *testing.T) {
 	if dir := os.Getenv(fullDiskEnv); dir != "" {
 		require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
@@ -65,7 +65,7 @@ func onAFullDisk(t *testing.T, dir string) {
 	require.NoError(t, err)
 	require.Nil(t, damaged)
 	require.Equal(t, before, load(t, s, "main"))
-	large := strings.Repeat("v", 60_000) // two of them: one may fit into what the commit that failed had taken
+	large := strings.Repeat("v", 60_000) // write two, because one may fit into the space that the failed commit had allocated
 	require.ErrorIs(t, s.Commit([]Write{put("main", owner(99), 2, entry("a", large, 1), entry("b", large, 2))}), syscall.ENOSPC)
 
 	require.NoError(t, os.Remove(ballast))
@@ -152,7 +152,7 @@ func shrinkOnAFullDisk(t *testing.T, dir string) {
 	require.LessOrEqual(t, size(), int64(2<<20))
 }
 
-// fill takes all space that is left.
+// fill writes a file that takes all remaining disk space.
 func fill(t *testing.T, path string) {
 	f, err := os.Create(path)
 	require.NoError(t, err)

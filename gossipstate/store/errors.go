@@ -76,7 +76,7 @@ var (
 	errNoDigest = errors.New("missing, although the owner has entries")
 )
 
-// damage is a reason to move the file aside.
+// damage is an error that makes Open rename the file as damaged.
 type damage string
 
 func (d damage) Error() string        { return string(d) }

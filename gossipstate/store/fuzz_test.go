@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// FuzzOpen overwrites a sound file with patch at an offset: Open, Load and Commit must neither panic nor fail.
+// FuzzOpen overwrites an intact file with patch at an offset. Open, Load and Commit must neither panic nor fail.
 func FuzzOpen(f *testing.F) {
 	s := makeSample(f)
 	page := os.Getpagesize()
@@ -39,7 +39,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// FuzzRecord gives the decoders any bytes under a valid checksum.
+// FuzzRecord passes arbitrary bytes to the decoders, as if they had a valid checksum.
 func FuzzRecord(f *testing.F) {
 	e := entry("a", "1", 1)
 	f.Add(wire.AppendEntry(nil, &e))
@@ -48,7 +48,7 @@ func FuzzRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if signed, lastLife, known, err := parseCopyHead(b); err == nil {
 			again := appendCopyHead(nil, signed, lastLife, known)
-			require.Equal(t, again, b[:len(again)]) // a time of 0 at the end is left out
+			require.Equal(t, again, b[:len(again)]) // the encoder omits a trailing time of 0
 		} else {
 			require.ErrorIs(t, err, wire.ErrMalformed)
 		}

@@ -221,7 +221,7 @@ func TestDamageInTheLogIsReported(t *testing.T) {
 	expect(make([]byte, len(d.log)), 0)
 }
 
-func TestAFileIsRecognisedWithoutItsLogOrBesideAnother(t *testing.T) {
+func TestMissingOrMismatchedLogIsReported(t *testing.T) {
 	s := loggedStore(t)
 	early := diskOf(t, s)
 	require.NoError(t, s.update("test", nothing))
@@ -397,7 +397,7 @@ func TestDeletionsInTheLogShrinkTheFile(t *testing.T) {
 	require.LessOrEqual(t, len(diskOf(t, s).db), 4<<20)
 }
 
-func TestAFailedSyncOfTheLogIsMadeUpForByACheckpoint(t *testing.T) {
+func TestFailedLogSyncFallsBackToACheckpoint(t *testing.T) {
 	s := loggedStore(t)
 	require.NoError(t, s.update("test", nothing))
 	log, _ := instrument(s)
@@ -461,7 +461,7 @@ func formatOf(t *testing.T, d disk) uint32 {
 	return seen.format
 }
 
-func TestTheLogTakesNothingThatACheckpointWouldRefuse(t *testing.T) {
+func TestLogRejectsWritesThatACheckpointWouldReject(t *testing.T) {
 	s := loggedStore(t)
 	require.ErrorIs(t, s.SetLocal(strings.Repeat("n", bbolt.MaxKeySize), []byte("1")), wire.ErrTooLarge)
 	require.NoError(t, s.update("test", nothing))

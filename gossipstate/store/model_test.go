@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// model is what a store must hold: by topic and owner, the obvious way.
+// model is the expected contents of a store, as maps by topic and owner.
 type model map[string]map[wire.ID]modelCopy
 
 type modelCopy struct {
@@ -141,7 +141,7 @@ func TestTheStoreHoldsWhatAMapHolds(t *testing.T) {
 	})
 }
 
-// removeRecord deletes a record behind the store's back.
+// removeRecord deletes a record directly in bbolt, bypassing the store's logic.
 func removeRecord(t *testing.T, s *Store, topic string, key []byte) {
 	t.Helper()
 	require.NoError(t, s.update("test", func(tx *bbolt.Tx) error { return tx.Bucket(topicBucket(topic)).Delete(key) }))

@@ -43,7 +43,7 @@ const (
 
 var quarantineBucket = seal(nil, nil, []byte(quarantineName))
 
-// proofBucket is the name of the bucket of a topic's proofs.
+// proofBucket returns the name of the bucket that holds a topic's proofs.
 func proofBucket(topic string) []byte { return seal(nil, nil, []byte(proofPrefix+topic)) }
 
 // noteBucket reports whether name, without its checksum, is the name of a bucket of notes.
@@ -58,7 +58,7 @@ func (n *Note) bucket() []byte {
 	return proofBucket(n.Topic)
 }
 
-// check refuses what could not be stored or read back.
+// check returns an error if n could not be stored or read back.
 func (n *Note) check() error {
 	if n.Topic != "" {
 		if err := wire.CheckName("topic", n.Topic); err != nil {

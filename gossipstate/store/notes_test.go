@@ -27,13 +27,13 @@ func notes(t *testing.T, s *Store, topic string) []Note {
 	return all
 }
 
-func TestNotesAreThereAfterTheStoreWasOpenedAgain(t *testing.T) {
+func TestNotesSurviveReopening(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	s := openAt(t, path)
 	require.Empty(t, notes(t, s, ""), "a store that never had any")
 	require.NoError(t, s.CommitNotes([]Note{
 		forgottenNote(owner(2), 5), forgottenNote(owner(1), 3), proofNote("main", owner(1), 7), proofNote("members", owner(1), 9),
-		forgottenNote(owner(1), 4), // replaces
+		forgottenNote(owner(1), 4), // replaces the earlier note of owner 1
 		forgottenNote(owner(3), 1), {Owner: owner(3), Drop: true}, {Owner: owner(9), Topic: "main", Drop: true},
 	}))
 	require.NoError(t, s.Commit([]Write{put("main", owner(1), 1, entry("k", "v", 1))}))
@@ -52,7 +52,7 @@ func TestNotesAreThereAfterTheStoreWasOpenedAgain(t *testing.T) {
 	require.Len(t, notes(t, s, "members"), 1)
 }
 
-func TestNotesThatCannotBeKeptAreRefusedWholly(t *testing.T) {
+func TestInvalidNoteFailsTheWholeBatch(t *testing.T) {
 	s := newStore(t)
 	long := proofNote("main", owner(1), 1)
 	long.Proof[1].Digest = make([]byte, wire.MaxDigest+1)
@@ -76,7 +76,7 @@ func TestNotesThatCannotBeKeptAreRefusedWholly(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestADamagedNoteIsNamedAndLeftOutAndCostsNoOther(t *testing.T) {
+func TestDamagedNoteIsReportedAndOthersSurvive(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.CommitNotes([]Note{
 		forgottenNote(owner(1), 1), forgottenNote(owner(2), 2), proofNote("main", owner(1), 1), proofNote("main", owner(2), 2),
@@ -93,7 +93,7 @@ func TestADamagedNoteIsNamedAndLeftOutAndCostsNoOther(t *testing.T) {
 		v[3] ^= 1
 		require.NoError(t, b.Put(one[:], v))
 	})
-	damage(proofBucket("main"), func(b *bbolt.Bucket) { // sound records in the wrong places or of the wrong form
+	damage(proofBucket("main"), func(b *bbolt.Bucket) { // add intact records under the wrong keys, or of the wrong kind
 		require.NoError(t, b.Put(one[:], b.Get(two[:])))
 		require.NoError(t, b.Put([]byte("short"), seal(proofBucket("main"), []byte("short"), []byte("x"))))
 		three := owner(3)
@@ -111,7 +111,7 @@ func TestADamagedNoteIsNamedAndLeftOutAndCostsNoOther(t *testing.T) {
 	require.Len(t, damaged, 3)
 }
 
-// Fuzzed: no record makes a note that could not have been written.
+// FuzzNote checks that no record decodes to a note that could not have been written.
 func FuzzNote(f *testing.F) {
 	quarantined, proved := forgottenNote(owner(1), 1), proofNote("main", owner(1), 1)
 	f.Add(quarantined.payload(), false)

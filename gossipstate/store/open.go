@@ -39,7 +39,7 @@ func Open(path string, now time.Time) (s *Store, damaged *CorruptError, err erro
 	return open(path, now, options{})
 }
 
-// options are what tests change.
+// options holds the settings that only tests change.
 type options struct {
 	lockWait time.Duration
 	noSync   bool
@@ -117,9 +117,9 @@ func (s *Store) loadNewOwner() error {
 	return err
 }
 
-// layout is what a walk over a file saw of this package's own layout.
+// layout holds what the check of a file has found out about this package's data format.
 type layout struct {
-	format uint32 // 0: none
+	format uint32 // 0 if the file has no format record
 }
 
 func (l *layout) visit(bucket, key, value []byte) error {
@@ -151,13 +151,13 @@ func (l *layout) err(path string) error {
 	return &FormatError{Path: path, Have: l.format, Want: formatLogged}
 }
 
-// moveAside renames path to a name that nothing has and returns it.
+// moveAside renames a damaged file to an unused name, and returns that name.
 func moveAside(path string, now time.Time) (string, error) {
 	stamp := now.UTC().Format("20060102T150405Z")
 	base, first := path+".corrupt-"+stamp, 1
 	for _, q := range quarantines(path) {
 		if q.when == stamp {
-			first = q.number + 1 // what was pruned leaves a gap that is not filled: numbers tell the order
+			first = q.number + 1 // do not reuse the numbers of pruned files, because numbers give the order
 		}
 	}
 	for i := first; i < first+maxQuarantines; i++ {

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-func TestTheFileIsForItsOwnerAlone(t *testing.T) {
+func TestFileIsAccessibleOnlyToItsOwner(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	mode := func() os.FileMode {
 		info, err := os.Stat(path)
@@ -47,7 +47,7 @@ func TestAStoreInUseIsRefused(t *testing.T) {
 	openAt(t, path)
 }
 
-func TestOpenWaitsForAPredecessor(t *testing.T) {
+func TestOpenWaitsForThePreviousUserToClose(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	old := openAt(t, path)
 	type result struct {
@@ -65,7 +65,7 @@ func TestOpenWaitsForAPredecessor(t *testing.T) {
 	require.NoError(t, r.s.Close())
 }
 
-func TestWhatIsNoFileIsAnError(t *testing.T) {
+func TestOpenFailsIfThePathCannotBeAFile(t *testing.T) {
 	dir := t.TempDir()
 	for what, path := range map[string]string{
 		"a directory":      dir,
@@ -82,7 +82,7 @@ func TestWhatIsNoFileIsAnError(t *testing.T) {
 	require.Empty(t, left)
 }
 
-func TestAnotherDataFormatIsLeftAlone(t *testing.T) {
+func TestUnknownDataFormatIsRefusedAndNotModified(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	require.NoError(t, openAt(t, path).Close())
 	editMeta(t, path, formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatLogged+1)))
@@ -156,7 +156,8 @@ func TestForeignFilesAreMovedAside(t *testing.T) {
 	}
 }
 
-// requireQuarantine opens the damaged file at path and requires that it is moved aside, whole, and replaced.
+// requireQuarantine opens the damaged file at path, and requires that it is renamed unchanged and replaced by a new
+// store.
 func requireQuarantine(t *testing.T, path string) {
 	t.Helper()
 	image, err := os.ReadFile(path)
@@ -175,7 +176,7 @@ func requireQuarantine(t *testing.T, path string) {
 	openAt(t, path)
 }
 
-func TestQuarantinesDoNotOverwriteOneAnother(t *testing.T) {
+func TestRenamedDamagedFilesDoNotOverwriteEachOther(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	for i, want := range []string{"", "-2", "-3"} {
 		require.NoError(t, os.WriteFile(path, []byte{byte(i)}, 0o600))
@@ -189,10 +190,10 @@ func TestQuarantinesDoNotOverwriteOneAnother(t *testing.T) {
 	require.Equal(t, []byte{0}, first)
 }
 
-func TestAFileThatCannotBeMovedAsideStays(t *testing.T) {
+func TestDamagedFileThatCannotBeRenamedIsKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	require.NoError(t, os.WriteFile(path, []byte("x"), 0o600))
-	for i := range maxQuarantines { // directories: they are no files that were moved aside
+	for i := range maxQuarantines { // occupy all names with directories, which do not count as damaged files
 		name := path + ".corrupt-20260301T120000Z"
 		if i > 0 {
 			name += fmt.Sprintf("-%d", i+1)
@@ -207,7 +208,7 @@ func TestAFileThatCannotBeMovedAsideStays(t *testing.T) {
 	require.FileExists(t, path)
 }
 
-// editMeta replaces a record of the meta bucket behind the store's back.
+// editMeta replaces a record of the meta bucket directly in bbolt.
 func editMeta(t *testing.T, path string, key, record []byte) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)

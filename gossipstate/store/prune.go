@@ -10,27 +10,27 @@ import (
 	"strings"
 )
 
-// keptQuarantines is how many damaged files stay beside the store, the one moved last among them: enough to look into what
-// happens again and again, and no more disk than that. A guess.
+// keptQuarantines is how many damaged files are kept beside the store, including the newest. Guess: enough to
+// investigate a recurring fault without wasting disk space.
 const keptQuarantines = 3
 
-// aside matches what moveAside appends to a path: when, and which of that second.
+// aside matches the suffix that moveAside appends: a time, and a sequence number within that second.
 var aside = regexp.MustCompile(`^\.corrupt-(\d{8}T\d{6}Z)(?:-(\d{1,9}))?$`)
 
-// quarantined is a file that moveAside has made.
+// quarantined is a damaged file that moveAside has renamed.
 type quarantined struct {
 	path   string
 	when   string
 	number int
 }
 
-// pruneQuarantines removes the oldest files that were moved aside from path, and returns those that are gone. newest, the one
-// moved just now, stays whatever the clock said.
+// pruneQuarantines deletes the oldest damaged files of path, and returns the deleted paths. It always keeps newest, the
+// file that was just renamed, even if a wrong clock makes it look old.
 func pruneQuarantines(path, newest string) (pruned []string) {
 	all := quarantines(path)
 	all = slices.DeleteFunc(all, func(q quarantined) bool { return q.path == newest })
 	for len(all) > keptQuarantines-1 {
-		if os.Remove(all[0].path) == nil { // one that can't be removed is not in the way
+		if os.Remove(all[0].path) == nil { // a file that cannot be deleted does no harm
 			pruned = append(pruned, all[0].path)
 		}
 		all = all[1:]
@@ -38,7 +38,7 @@ func pruneQuarantines(path, newest string) (pruned []string) {
 	return pruned
 }
 
-// quarantines lists what was moved aside from path, oldest first.
+// quarantines lists the damaged files that were renamed from path, oldest first.
 func quarantines(path string) []quarantined {
 	dir, base := filepath.Split(path)
 	entries, err := os.ReadDir(filepath.Clean(dir + "."))
@@ -52,9 +52,9 @@ func quarantines(path string) []quarantined {
 		if !found || m == nil || !e.Type().IsRegular() {
 			continue
 		}
-		number := 1 // the first has none
+		number := 1 // the first file of a second has no number
 		if m[2] != "" {
-			number, _ = strconv.Atoi(m[2]) // digits, too few to be out of range
+			number, _ = strconv.Atoi(m[2]) // cannot fail: at most 9 digits
 		}
 		all = append(all, quarantined{dir + e.Name(), m[1], number})
 	}

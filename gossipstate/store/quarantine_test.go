@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// breakAt puts a file that is no store at path, opens it at now and returns what was said about it.
+// breakAt writes an invalid file at path, opens it at now, and returns the reported damage.
 func breakAt(t *testing.T, path string, now time.Time) *CorruptError {
 	t.Helper()
 	require.NoError(t, os.WriteFile(path, []byte("no store"), 0o600))
@@ -27,7 +27,7 @@ func TestTheNewestThreeDamagedFilesAreKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	var moved []string
 	for i := range 12 {
-		damaged := breakAt(t, path, start.Add(time.Duration(i/11)*time.Hour)) // eleven within one second: -10 comes after -2
+		damaged := breakAt(t, path, start.Add(time.Duration(i/11)*time.Hour)) // eleven in one second, to check that -10 sorts after -2
 		moved = append(moved, damaged.Quarantine)
 		if i < keptQuarantines {
 			require.Empty(t, damaged.Pruned)
@@ -43,7 +43,7 @@ func TestTheNewestThreeDamagedFilesAreKept(t *testing.T) {
 	require.ElementsMatch(t, moved[9:], left)
 }
 
-func TestTheFileMovedJustNowIsKeptWhateverTheClockSays(t *testing.T) {
+func TestLatestDamagedFileIsKeptEvenIfTheClockWentBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	for i := range keptQuarantines {
 		breakAt(t, path, start.Add(time.Duration(i)*time.Hour))
@@ -76,7 +76,7 @@ func TestOnlyFilesThatWereMovedAsideArePruned(t *testing.T) {
 	require.Len(t, quarantines(path), keptQuarantines)
 }
 
-func TestWhatWasMovedAsideIsSaid(t *testing.T) {
+func TestCorruptErrorNamesRenamedAndDeletedFiles(t *testing.T) {
 	e := &CorruptError{Path: "p", Quarantine: "q", Pruned: []string{"r", "s"}, Err: errors.New("bits")}
 	require.Equal(t, "state store p is damaged: bits; it was moved to q, and older damaged files were deleted: r, s", fmt.Sprint(e))
 }

@@ -34,7 +34,7 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// checksum covers a record and its place, so that a record that turns up elsewhere is damage too.
+// checksum covers a record's bucket and key as well as its payload, so that a misplaced record is detected too.
 func checksum(bucket, key, payload []byte) uint32 {
 	var lengths [4]byte
 	binary.BigEndian.PutUint16(lengths[:], uint16(len(bucket)))
@@ -59,10 +59,11 @@ func unseal(bucket, key, record []byte) ([]byte, error) {
 	return record[:n:n], nil
 }
 
-// topicBucket is the name of a topic's bucket. It carries a checksum, since a topic under another name is a topic lost.
+// topicBucket returns the name of a topic's bucket. It includes a checksum, because a damaged name would lose the
+// topic.
 func topicBucket(topic string) []byte { return seal(nil, nil, []byte(topicPrefix+topic)) }
 
-// checkBucketName refuses a top-level bucket that this version does not make.
+// checkBucketName returns an error for a top-level bucket that this version does not create.
 func checkBucketName(name []byte) error {
 	if bytes.Equal(name, metaBucket) {
 		return nil
@@ -74,13 +75,14 @@ func checkBucketName(name []byte) error {
 	return nil
 }
 
-// recordKey is where an entry of owner stands; with key "" the owner's digest, which comes first.
+// recordKey returns the database key of owner's entry under key. The key "" gives that of the digest, which sorts
+// first.
 func recordKey(owner wire.ID, key string) []byte {
 	b := make([]byte, 0, len(owner)+len(key))
 	return append(append(b, owner[:]...), key...)
 }
 
-// splitKey is the opposite of recordKey. A key too short to hold an owner, which only damage makes, is padded with zeros.
+// splitKey is the inverse of recordKey. A damaged key that is too short to hold an owner is padded with zeros.
 func splitKey(k []byte) (owner wire.ID, key string) {
 	return owner, string(k[copy(owner[:], k):])
 }
@@ -97,7 +99,7 @@ func appendCopyHead(b []byte, signed wire.SignedDigest, lastLife, known time.Tim
 	return b
 }
 
-// parseCopyHead reads such a payload. The result shares no memory with b.
+// parseCopyHead decodes the payload of an owner's digest record. The result shares no memory with b.
 func parseCopyHead(b []byte) (signed wire.SignedDigest, lastLife, known time.Time, err error) {
 	const fixed = timeSize + 2
 	if len(b) < fixed {

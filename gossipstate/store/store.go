@@ -92,7 +92,7 @@ func (s *Store) raise(above, clock uint64) (wire.Generation, error) {
 	if err != nil {
 		return 0, s.explain("next generation", err)
 	}
-	// A second commit fills the other header page as well: a store that loses either of them still has the generation.
+	// Commit twice, to write both header pages, so that the generation survives the loss of either.
 	err = s.db.Update(func(tx *bbolt.Tx) error {
 		meta := tx.Bucket(metaBucket)
 		last, err := lastGeneration(meta)

@@ -21,7 +21,7 @@ var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func owner(n byte) wire.ID { return wire.ID{n, 31: 0xee} }
 
-// signed is a digest of version v under a signature of the right size: the store verifies neither.
+// signed returns a digest of version v with a fake signature of the right size. The store verifies neither.
 func signed(id wire.ID, v wire.Version) wire.SignedDigest {
 	d := wire.Digest{Owner: id, Generation: 1, Version: v}
 	return wire.SignedDigest{Digest: wire.MarshalDigest(&d), Signature: bytes.Repeat([]byte{byte(v)}, 64)}
@@ -39,7 +39,7 @@ func put(topic string, id wire.ID, v wire.Version, entries ...wire.Entry) Write 
 	return Write{Topic: topic, Owner: id, Signed: signed(id, v), Put: entries}
 }
 
-// testOptions skip fsync: what a test asserts then does not depend on it, except where a process is killed or a disk full.
+// testOptions skips fsync, which matters only in the tests that kill a process or fill a disk.
 var testOptions = options{noSync: true, lockWait: time.Second}
 
 func openAt(t testing.TB, path string) *Store {
@@ -63,7 +63,7 @@ func load(t testing.TB, s *Store, topic string) []Copy {
 	return all
 }
 
-func TestWhatIsCommittedIsLoaded(t *testing.T) {
+func TestCommittedCopiesAreLoaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	s := openAt(t, path)
 	full := wire.Entry{
@@ -80,7 +80,7 @@ func TestWhatIsCommittedIsLoaded(t *testing.T) {
 		{Topic: "main", Owner: first.Owner, Signed: first.Signed, LastLife: first.LastLife, Put: first.Entries},
 		put("other", owner(3), 1, entry("a", strings.Repeat("v", wire.MaxValue), 1)),
 	}))
-	first.Entries = []wire.Entry{first.Entries[3], first.Entries[0], full, first.Entries[2]} // by key
+	first.Entries = []wire.Entry{first.Entries[3], first.Entries[0], full, first.Entries[2]} // sorted by key
 
 	check := func(s *Store) {
 		got := load(t, s, "main")
@@ -96,7 +96,7 @@ func TestWhatIsCommittedIsLoaded(t *testing.T) {
 	check(openAt(t, path))
 }
 
-// Before it was written when an owner was first seen, its record ended with the signature.
+// Before the store recorded when an owner was first seen, a digest record ended with the signature.
 func TestADigestRecordOfAnOlderVersionIsRead(t *testing.T) {
 	want := signed(owner(1), 9)
 	b := binary.BigEndian.AppendUint64(nil, uint64(start.UnixMilli()))
@@ -109,7 +109,7 @@ func TestADigestRecordOfAnOlderVersionIsRead(t *testing.T) {
 	require.Zero(t, known)
 }
 
-func TestLoadedCopiesAreNotShared(t *testing.T) {
+func TestLoadedCopiesShareNoMemory(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Commit([]Write{put("main", owner(1), 1, entry("a", "1", 1))}))
 	for range 2 {
@@ -122,7 +122,7 @@ func TestLoadedCopiesAreNotShared(t *testing.T) {
 	}
 }
 
-func TestAWriteTouchesOnlyWhatItNames(t *testing.T) {
+func TestWriteChangesOnlyItsOwnerAndKeys(t *testing.T) {
 	base := []Write{
 		put("main", owner(1), 1, entry("a", "1", 1)),
 		put("main", owner(2), 1, entry("a", "1", 1), entry("b", "2", 1), entry("c", "3", 1)),
@@ -132,7 +132,7 @@ func TestAWriteTouchesOnlyWhatItNames(t *testing.T) {
 	o2 := owner(2)
 	tests := map[string]struct {
 		write Write
-		want  string // of owner 2
+		want  string // the expected copy of owner 2
 	}{
 		"put":             {put("main", o2, 2, entry("b", "9", 2), entry("d", "4", 2)), "v2 a=1 b=9 c=3 d=4"},
 		"delete":          {Write{Topic: "main", Owner: o2, Signed: signed(o2, 2), Delete: []string{"b", "absent"}}, "v2 a=1 c=3"},
@@ -157,7 +157,7 @@ func TestAWriteTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-func TestDropOfWhatIsNotThereIsNoError(t *testing.T) {
+func TestDroppingAMissingCopyIsNoError(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Commit([]Write{{Topic: "main", Owner: owner(1), Drop: true}}))
 	require.Empty(t, load(t, s, "main"))
@@ -209,7 +209,7 @@ func TestARefusedCommitChangesNothing(t *testing.T) {
 	}
 }
 
-func TestLoadEndsWithTheErrorOfItsCaller(t *testing.T) {
+func TestLoadReturnsTheCallbacksError(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Commit([]Write{put("main", owner(1), 1), put("main", owner(2), 1)}))
 	stop := errors.New("stop")
@@ -219,7 +219,7 @@ func TestLoadEndsWithTheErrorOfItsCaller(t *testing.T) {
 	require.Error(t, s.Load("No Topic", func(Copy) error { return nil }))
 }
 
-func TestAPanicOfTheCallerIsItsOwn(t *testing.T) {
+func TestPanicInALoadCallbackPropagates(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Commit([]Write{put("main", owner(1), 1)}))
 	require.PanicsWithValue(t, "mine", func() { _ = s.Load("main", func(Copy) error { panic("mine") }) })
@@ -231,7 +231,7 @@ func TestCommitsFromInsideLoad(t *testing.T) {
 	for n := range byte(5) {
 		require.NoError(t, s.Commit([]Write{put("main", owner(n), 1, entry("a", "1", 1))}))
 	}
-	large := strings.Repeat("v", wire.MaxValue) // grows the file past what is mapped
+	large := strings.Repeat("v", wire.MaxValue) // grows the file beyond its memory map
 	seen := 0
 	require.NoError(t, s.Load("main", func(c Copy) error {
 		seen++
@@ -280,7 +280,7 @@ func TestConcurrentUse(t *testing.T) {
 	require.Len(t, load(t, s, "main"), writers)
 }
 
-func TestAClosedStoreSaysSo(t *testing.T) {
+func TestClosedStoreReturnsErrClosed(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.Close())
 	require.NoError(t, s.Close())
@@ -314,7 +314,7 @@ func TestGenerations(t *testing.T) {
 	}
 }
 
-func TestGenerationAboveAnother(t *testing.T) {
+func TestNextGenerationAboveExceedsItsArgument(t *testing.T) {
 	s := newStore(t)
 	g, err := s.NextGenerationAbove(1000)
 	require.NoError(t, err)
@@ -361,7 +361,7 @@ func summaries(t testing.TB, copies []Copy) []string {
 	return all
 }
 
-// A node tells by it whether what it said is lost, or was never said.
+// IsNew lets a node distinguish having lost its state from never having had any.
 func TestAnOwnerIsNewUntilACopyOfItsOwnIsCommitted(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	s := openAt(t, path)

@@ -25,7 +25,7 @@ const (
 	elementSize  = 16
 	bucketHeader = 16
 	metaSize     = 64 // without the page header
-	metaSummed   = 56 // of these under the checksum
+	metaSummed   = 56 // how many bytes of metaSize the checksum covers
 
 	branchFlag   = 0x01
 	leafFlag     = 0x02
@@ -34,12 +34,12 @@ const (
 
 	minPage  = 1 << 10
 	maxPage  = 1 << 24
-	maxDepth = 64 // of a tree; 2^64 pages of two branches each
+	maxDepth = 64 // limit on a tree's depth; with two branches a page, that is 2^64 pages
 )
 
 var order = binary.NativeEndian
 
-// header is what a meta page says.
+// header holds the fields of a meta page.
 type header struct {
 	pageSize                    int
 	root, freelist, pages, txid uint64
@@ -65,9 +65,9 @@ func headerSum(meta []byte) uint64 {
 	return sum.Sum64()
 }
 
-// checker walks every page that the newest header reaches. It is stricter than bbolt's own check, which runs only on a
-// file that is already mapped: data must lie on the page without gaps, as bbolt writes it, so that no count or length can
-// change without notice, and every page must be in use or free, once.
+// checker walks every page that is reachable from the newest header. bbolt's own check runs only on a file that is
+// already mapped, and is less strict. Here the data on a page must have no gaps, as bbolt writes it, so that any
+// changed count or length is detected, and every page must be either in use or free, exactly once.
 type checker struct {
 	file   io.ReaderAt
 	size   int64
@@ -77,8 +77,8 @@ type checker struct {
 	visit  visitor
 }
 
-// visitor is given what is stored, in order: a bucket as (nil, name, nil), then each of its records. The slices are valid
-// during the call. Its errors end the walk.
+// visitor is called with the contents of the file, in order: (nil, name, nil) for a bucket, and then each of its
+// records. The slices are valid only during the call. An error ends the walk.
 type visitor func(bucket, key, value []byte) error
 
 // check reads a bbolt file of size bytes. lost is set if one header page is damaged: the state under the other is intact, but may be one
@@ -111,8 +111,8 @@ func check(file io.ReaderAt, size int64, visit visitor) (lost, err error) {
 	return lost, nil
 }
 
-// readHeaders finds the newest valid header, as bbolt does: the second one stands at the page size, which is not known when
-// the first is damaged.
+// readHeaders finds the newest valid header, as bbolt does. The offset of the second header is the page size, which is
+// unknown if the first is damaged.
 func (c *checker) readHeaders() (lost, err error) {
 	var first, second header
 	var ok0, ok1 bool
@@ -176,7 +176,7 @@ func (c *checker) read(b []byte, at int64) error {
 	return err
 }
 
-// page claims page id with its overflow and reads them. The caller gives the buffer back by release.
+// page marks page id and its overflow pages as used, and reads them. The caller must pass the buffer to release.
 func (c *checker) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= c.header.pages {
 		return nil, damagef("page %d of %d", id, c.header.pages)
@@ -260,11 +260,12 @@ func (c *checker) freelist() error {
 	return nil
 }
 
-// span is the range of keys on a page: lo is the first one, all are below hi; nil is no bound. bbolt finds the branch to
-// change by lo: a page that begins with another key passes its own check and is torn at the next commit.
+// span is the range of keys on a page: the first key equals lo, and all are below hi. A nil bound is absent. bbolt uses
+// lo to find the branch to change, so a page that begins with another key passes bbolt's check but is corrupted by the
+// next commit.
 type span struct{ lo, hi []byte }
 
-// tree walks the page id and all below it. bucket is nil in the root bucket.
+// tree checks page id and all pages below it. bucket is nil in the root bucket.
 func (c *checker) tree(id uint64, within span, bucket []byte, depth int) error {
 	if depth > maxDepth {
 		return damagef("page %d is %d pages deep", id, depth)
@@ -303,7 +304,7 @@ func (c *checker) branch(b []byte, within span, bucket []byte, depth int) error 
 	return err
 }
 
-// leaf walks a leaf page and returns where its data end.
+// leaf checks a leaf page, and returns the offset at which its data ends.
 func (c *checker) leaf(b []byte, within span, bucket []byte, depth int) (end int, err error) {
 	s := newScan(b, within)
 	if s.count == 0 && len(bytes.Trim(b[pageHeader:], "\x00")) > 0 {
@@ -326,7 +327,7 @@ func (c *checker) leaf(b []byte, within span, bucket []byte, depth int) (end int
 	return s.end, err
 }
 
-// bucket walks the bucket of that name, whose records are on pages of its own or, when they are few, inside value.
+// bucket checks the named bucket. Its records are on pages of their own or, if they are few, inline in value.
 func (c *checker) bucket(name, value []byte, depth int) error {
 	if err := c.visit(nil, name, nil); err != nil {
 		return err
@@ -351,7 +352,7 @@ func (c *checker) bucket(name, value []byte, depth int) error {
 	return err
 }
 
-// element is one of a page. key is nil after the last.
+// element is one element of a branch or leaf page. A nil key marks the end of the page.
 type element struct {
 	flags      uint32
 	child      uint64 // of a branch
@@ -364,7 +365,7 @@ type scan struct {
 	leaf   bool
 	count  int
 	i      int
-	end    int    // where the data of the elements read so far end
+	end    int    // offset at which the data of the elements read so far ends
 	prev   []byte // key of the last one read
 	within span
 }
@@ -376,7 +377,8 @@ func newScan(page []byte, within span) *scan {
 	}
 }
 
-// next returns the next element, its data checked to follow those of the one before and its key to be larger.
+// next returns the next element. It checks that the element's data follows that of the previous one, and that its key
+// is larger.
 func (s *scan) next() (element, error) {
 	if s.i == s.count {
 		return element{}, nil
@@ -394,7 +396,7 @@ func (s *scan) next() (element, error) {
 	return e, nil
 }
 
-// peek returns the key of the next element; nil when there is none, or none that next would return.
+// peek returns the key of the next element, or nil if there is none or it is malformed.
 func (s *scan) peek() []byte {
 	if s.i == s.count {
 		return nil

@@ -66,7 +66,7 @@ func (f failing) ReadAt(b []byte, at int64) (int, error) {
 	return copy(b, f.image[at:]), nil
 }
 
-func TestADiskThatCannotBeReadIsNoDamagedFile(t *testing.T) {
+func TestReadErrorIsNotReportedAsDamage(t *testing.T) {
 	image, h := sample(t)
 	free := 0 // pages which the check has no need to read
 	for page := range int64(h.pages) {

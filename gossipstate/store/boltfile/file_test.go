@@ -158,7 +158,7 @@ func TestALockTakenAfterTheCheckIsReported(t *testing.T) {
 	require.ErrorIs(t, late.connect(), ErrInUse)
 }
 
-func TestAFullDiskOrQuotaIsSeenThroughWhatBboltHides(t *testing.T) {
+func TestFullDiskOrQuotaIsRecognizedInBboltsErrors(t *testing.T) {
 	for _, err := range []error{
 		fmt.Errorf("file resize error: %s", syscall.ENOSPC), fmt.Errorf("file resize error: %s", syscall.EDQUOT), syscall.EDQUOT,
 	} {

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// mappedKiB is how much of a file this process has in memory.
+// mappedKiB returns how much of a mapped file is resident in this process, in KiB.
 func mappedKiB(t *testing.T, path string) (kib int) {
 	t.Helper()
 	maps, err := os.ReadFile("/proc/self/smaps")

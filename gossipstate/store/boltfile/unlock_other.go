@@ -4,5 +4,5 @@ package boltfile
 
 import "os"
 
-// unlock does nothing: here bbolt's lock ends with f.Close.
+// unlock does nothing, because on these systems f.Close releases bbolt's lock.
 func unlock(*os.File) error { return nil }
