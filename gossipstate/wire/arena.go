@@ -6,19 +6,20 @@ import "strings"
 // size bounds the memory that a hostile owner can waste.
 const arenaChunk = 512
 
-// arena copies the keys and values of one update into few allocations: most are small. The zero arena is ready to use.
+// arena copies the keys and values of one update, most of which are small, into few allocations. The zero arena is
+// ready to use.
 type arena struct {
 	text   strings.Builder
 	bytes  []byte
-	toText int    // bytes of small keys that are still to come, as far as expect was told
-	toCopy int    // likewise of values
-	kind   string // content type of the entry before
+	toText int    // bytes of small keys that expect has announced and that are not copied yet
+	toCopy int    // the same for small values
+	kind   string // content type of the previous entry
 }
 
 // small reports whether a field of n bytes goes into a chunk.
 func small(n int) bool { return n <= arenaChunk/4 }
 
-// expect notes that a key and a value of so many bytes will come.
+// expect announces a key and a value of the given sizes, in bytes.
 func (a *arena) expect(key, value int) {
 	if small(key) {
 		a.toText += key
@@ -28,7 +29,7 @@ func (a *arena) expect(key, value int) {
 	}
 }
 
-// string is a copy of b.
+// string returns a copy of b as a string.
 func (a *arena) string(b []byte) string {
 	if !small(len(b)) {
 		return string(b)
@@ -43,7 +44,7 @@ func (a *arena) string(b []byte) string {
 	return a.text.String()[start:]
 }
 
-// own is a copy of b; nil for empty.
+// own returns a copy of b, or nil if b is empty.
 func (a *arena) own(b []byte) []byte {
 	if len(b) == 0 || !small(len(b)) {
 		return own(b)
@@ -57,7 +58,7 @@ func (a *arena) own(b []byte) []byte {
 	return a.bytes[start:len(a.bytes):len(a.bytes)]
 }
 
-// contentType is a copy of b: the same one for entries in a row that have the same.
+// contentType returns b as a string. Consecutive entries with the same content type share one string.
 func (a *arena) contentType(b []byte) string {
 	if string(b) != a.kind {
 		a.kind = string(b)

@@ -22,7 +22,7 @@ const batchFrom = 4
 func VerifyBatch(domain Domain, updates []Update) (verified []Verified, errs []error) {
 	verified, errs = make([]Verified, len(updates)), make([]error, len(updates))
 	digests, signed := make([]*Digest, 0, len(updates)), make([]SignedDigest, 0, len(updates))
-	at := make([]int, 0, len(updates)) // in updates, of each digest
+	at := make([]int, 0, len(updates)) // the index in updates of each digest
 	for i := range updates {
 		if errs[i] = checkUpdate(domain, &updates[i]); errs[i] == nil {
 			digests, signed, at = append(digests, &updates[i].Digest), append(signed, updates[i].Signed), append(at, i)
@@ -56,7 +56,7 @@ func VerifyDigests(domain Domain, digests []Digest, signed []SignedDigest) (errs
 // verifySignatures checks signed[i] under the owner of digests[i].
 func verifySignatures(domain Domain, digests []*Digest, signed []SignedDigest) []error {
 	errs := make([]error, len(digests))
-	same := make([]int, len(digests)) // the place of the signature that stands for each
+	same := make([]int, len(digests)) // for each digest, the index of the identical one that is checked in its place
 	var different []int
 	for i := range digests {
 		same[i] = i
@@ -66,7 +66,7 @@ func verifySignatures(domain Domain, digests []*Digest, signed []SignedDigest) [
 		}
 		different = append(different, i)
 	}
-	var open []int // to be checked one by one
+	var open []int // the indexes to check one by one
 	if len(different) < batchFrom {
 		open = different
 	} else if valid := verifyTogether(domain, digests, signed, different); valid != nil {
@@ -91,12 +91,12 @@ func repeats(digests []*Digest, signed []SignedDigest, a, b int) bool {
 		bytes.Equal(signed[a].Signature, signed[b].Signature)
 }
 
-// verifyTogether checks the signatures at the given places. The factors by which a batch mixes its equations must be such that
-// no signer can know them before all signatures are fixed. They are drawn from a hash of everything that is checked, so that
-// the same batch always has the same verdict, and no source of randomness is needed.
+// verifyTogether checks the signatures at the given indexes as one batch. The batch's random coefficients must be
+// unpredictable until all signatures are fixed. They are derived from a hash of the whole input, so the result is
+// deterministic and needs no source of randomness.
 func verifyTogether(domain Domain, digests []*Digest, signed []SignedDigest, places []int) []bool {
-	// Tables for the keys gain nothing below 95 signatures, and above it they are made for the first 94 and not used. Measured:
-	// BenchmarkVerifyBatch, 17.9 µs a signature with them and 16.0 µs without at 128.
+	// Precomputed key tables gain nothing below 95 signatures, and larger batches build them for the first 94 keys
+	// without using them. BenchmarkVerifyBatch at 128 signatures: 17.9 µs each with tables, and 16.0 µs without.
 	batch := ed25519.NewBatchVerifierWithCapacity(len(places)).ForceNoPublicKeyExpansion()
 	transcript := sha256.New()
 	var length [16]byte

@@ -11,18 +11,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// batchCase is one update and what becomes of it when it is checked alone.
+// batchCase is one update, and the result of verifying it alone.
 type batchCase struct {
 	name   string
 	update wire.Update
-	err    error // the class
+	err    error // the expected sentinel error
 }
 
 func digestBy(s signer, d wire.Digest) wire.Update {
 	return s.commit(mainDomain, d, d.Version, nil, nil)
 }
 
-// batchCases are updates on which verifiers could differ, and plain good and bad ones.
+// batchCases returns edge cases on which verifiers could disagree, and ordinary valid and invalid updates.
 func batchCases(t *testing.T) []batchCase {
 	t.Helper()
 	tampered := digestBy(bob, wire.Digest{Generation: 1, Version: 2})
@@ -59,7 +59,7 @@ func batchCases(t *testing.T) []batchCase {
 	}
 }
 
-// requireVerdicts checks that the batch says of each what Verify says of it alone.
+// requireVerdicts checks that batch verification gives each update the same result as Verify.
 func requireVerdicts(t require.TestingT, cases []batchCase) {
 	updates := make([]wire.Update, len(cases))
 	for i := range cases {
@@ -80,7 +80,7 @@ func requireVerdicts(t require.TestingT, cases []batchCase) {
 	}
 }
 
-func TestABatchSaysOfEachWhatASingleCheckSays(t *testing.T) {
+func TestBatchVerificationMatchesSingleVerification(t *testing.T) {
 	cases := batchCases(t)
 	requireVerdicts(t, nil)
 	requireVerdicts(t, cases)
@@ -98,25 +98,25 @@ func TestABatchSaysOfEachWhatASingleCheckSays(t *testing.T) {
 	}
 }
 
-func TestAnyBatchSaysOfEachWhatASingleCheckSays(t *testing.T) {
+func TestRandomBatchesMatchSingleVerification(t *testing.T) {
 	cases := batchCases(t)
 	rapid.Check(t, func(t *rapid.T) {
 		requireVerdicts(t, rapid.SliceOfN(rapid.SampledFrom(cases), 0, 40).Draw(t, "batch"))
 	})
 }
 
-func TestPartsOfOneUpdateShareTheVerdictOnTheirSignature(t *testing.T) {
+func TestRepeatedSignatureInABatchGetsTheSameResult(t *testing.T) {
 	cases := batchCases(t)
 	good, tampered := cases[0], cases[5]
 	requireVerdicts(t, []batchCase{good, good, tampered, tampered, good, tampered, good, good})
-	// The same signature under another digest is another claim.
+	// A signature that is reused with another digest must be checked separately.
 	lent := good
 	lent.update = digestBy(alice, wire.Digest{Generation: 1, Version: 9})
 	lent.update.Signed.Signature, lent.err = good.update.Signed.Signature, wire.ErrBadSignature
 	requireVerdicts(t, []batchCase{good, lent, good, cases[2], cases[3], cases[4]})
 }
 
-func TestDigestsAreVerifiedInBatchesAsAlone(t *testing.T) {
+func TestDigestBatchMatchesSingleVerification(t *testing.T) {
 	var digests []wire.Digest
 	var signed []wire.SignedDigest
 	for _, c := range batchCases(t) {

@@ -127,7 +127,7 @@ func (f *BeatFrame) takeProbes(m *pb.BeatFrame) error {
 	return nil
 }
 
-// beatToPB is nil for nil.
+// beatToPB converts b to its protobuf form. It returns nil if b is nil.
 func beatToPB(b *Beat) *pb.Beat {
 	if b == nil {
 		return nil

@@ -13,7 +13,8 @@ import (
 
 var sizes = []int{10, 100, 1000, wire.MaxEntries}
 
-// benchUpdate is a snapshot of n entries as work writes them: keys of about 20 bytes, values of 16: 4,096 of them fit a frame.
+// benchUpdate returns a snapshot of n entries like those of jobs, with keys of about 20 bytes and values of 16. A frame
+// fits 4,096.
 func benchUpdate(n int) wire.Update {
 	entries := make([]wire.Entry, n)
 	for i := range entries {
@@ -59,7 +60,7 @@ func BenchmarkMarshalUpdate(b *testing.B) {
 	}
 }
 
-// BenchmarkVerify is one signature and the leaf hashes of all entries.
+// BenchmarkVerify measures checking one signature and hashing the leaves of all entries.
 func BenchmarkVerify(b *testing.B) {
 	for _, n := range sizes {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -75,13 +76,13 @@ func BenchmarkVerify(b *testing.B) {
 	}
 }
 
-// BenchmarkSignatureScheme compares, in one run, one signature over the digest with one over each entry: x-longer is how
-// many times longer the second takes to verify, hashes included in the first.
+// BenchmarkSignatureScheme compares verifying one signature over the digest, including all hashing, with verifying one
+// for each entry. x-longer is how many times longer the latter takes.
 func BenchmarkSignatureScheme(b *testing.B) {
 	for _, n := range sizes[:3] {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			u := benchUpdate(n)
-			each := make([]wire.SignedDigest, n) // as many signed bytes, each of about the size of an entry
+			each := make([]wire.SignedDigest, n) // one signed message for each entry, of about the entry's size
 			for i := range each {
 				each[i] = alice.signDigest(mainDomain, u.Signed.Digest)
 			}
@@ -106,7 +107,7 @@ func BenchmarkSignatureScheme(b *testing.B) {
 	}
 }
 
-// BenchmarkRefuseBomb is a frame of empty entries, refused before one of them is decoded.
+// BenchmarkRefuseBomb measures rejecting a frame full of empty entries, before any of them is decoded.
 func BenchmarkRefuseBomb(b *testing.B) {
 	bomb := nestedBomb(message(nil).sub(3, nil))
 	b.SetBytes(int64(len(bomb)))
@@ -118,9 +119,9 @@ func BenchmarkRefuseBomb(b *testing.B) {
 	}
 }
 
-// BenchmarkVerifyBatch verifies the digests of n owners together. In the same loop it checks each with the standard library
-// (x-crypto/ed25519) and by itself with Verify (x-single): how many times longer these take. x-failed is how many times longer
-// the batch takes than singles when its last signature is bad.
+// BenchmarkVerifyBatch verifies the digests of n owners as one batch. x-crypto/ed25519 and x-single are how many times
+// longer it takes to verify them one by one, with the standard library and with Verify. x-failed is how many times
+// longer than single checks a batch takes if its last signature is bad.
 func BenchmarkVerifyBatch(b *testing.B) {
 	for _, n := range []int{2, 4, 8, 16, 64, 128, 256, 1024} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -163,7 +164,7 @@ func BenchmarkVerifyBatch(b *testing.B) {
 	}
 }
 
-// median is in nanoseconds: a busy machine disturbs some rounds.
+// median returns the median in nanoseconds. It is used because a busy machine disturbs some rounds.
 func median(rounds []time.Duration) float64 {
 	slices.Sort(rounds)
 	return float64(rounds[len(rounds)/2].Nanoseconds())

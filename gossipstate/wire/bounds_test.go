@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// allocated is how many bytes f allocates. Other goroutines of the process count too, so bounds on it are generous.
+// allocated returns how many bytes f allocates. It also counts other goroutines, so bounds on it must be generous.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -20,7 +20,7 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// decodeBound is the most that decoding n bytes may allocate: what the longest lists take, and some copies of the input.
+// decodeBound returns the most that decoding n bytes may allocate: the longest lists, plus several copies of the input.
 func decodeBound(n int) uint64 { return 3<<20 + 16*uint64(n) }
 
 // decoders are the entry points for bytes from a peer, by kind of vector.
@@ -38,7 +38,7 @@ func TestListOverItsLimitIsRefusedBeforeItIsDecoded(t *testing.T) {
 	for _, v := range readVectors(t).Vectors {
 		decode, b := decoders[v.Kind], v.bytes(t)
 		if v.Error != classTooLarge || decode == nil || v.Kind == "entry" || v.Name == "update-entry-too-large" {
-			continue // the last two are single fields over their limit, which Check finds
+			continue // the last two have a single oversized field, which only Check detects
 		}
 		checked++
 		t.Run(v.Name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestListOverItsLimitIsRefusedBeforeItIsDecoded(t *testing.T) {
 	require.GreaterOrEqual(t, checked, 15, "vectors that a decoder refuses as too large")
 }
 
-func TestDecodingIsBoundedWhateverFillsTheFrame(t *testing.T) {
+func TestDecodingAllocatesBoundedMemoryForAnyFrame(t *testing.T) {
 	for name, element := range map[string][]byte{
 		"empty entries":          {3<<3 | 2, 0},
 		"empty messages":         {1<<3 | 2, 0, 2<<3 | 2, 0},
@@ -76,9 +76,9 @@ func TestDecodingIsBoundedWhateverFillsTheFrame(t *testing.T) {
 	}
 }
 
-// A field may come twice, and the last one counts. What the first one took must not stay behind: it would be counted
-// nowhere, and thousands of entries could hold a frame of memory each.
-func TestDecodedBytesHoldNoMoreMemoryThanTheyShow(t *testing.T) {
+// A field may occur twice, and the last occurrence wins. The buffer of the first must not be retained: no limit would
+// count it, so thousands of entries could each hold a frame's worth of memory.
+func TestRepeatedFieldDoesNotRetainItsFirstBuffer(t *testing.T) {
 	huge := make([]byte, wire.MaxValue*3)
 	u := sampleUpdate()
 	entry := append(message(nil).bytes(2, huge).bytes(9, huge[:1024]), slowEntry(&wire.Entry{Key: "k", Value: []byte("v"), Version: 1, Clock: 1, Ext: []byte("e")})...)
@@ -106,7 +106,7 @@ func TestUpdateSharesNoMemoryWithItsBytes(t *testing.T) {
 	require.Equal(t, u, got)
 }
 
-// Whatever the limits allow must fit a frame, else it could not be sent.
+// Every message within the limits must fit into a frame, or it could not be sent.
 func TestLargestMessagesFitAFrame(t *testing.T) {
 	large := []wire.Entry{largestEntry()}
 	biggest := memberDigest()

@@ -48,7 +48,7 @@ func LeafHash(keyHash [32]byte, e *Entry) [32]byte {
 	return sha256.Sum256(appendLeaf(buf[:0], &keyHash, e, &value))
 }
 
-// appendLeaf appends what the leaf is the hash of.
+// appendLeaf appends the input of a leaf's hash.
 func appendLeaf(b []byte, keyHash *[32]byte, e *Entry, value *[32]byte) []byte {
 	b = append(b, leafPrefix)
 	b = append(b, keyHash[:]...)
@@ -61,7 +61,7 @@ func NodeHash(left, right [32]byte) [32]byte {
 	return sha256.Sum256(appendNode(buf[:0], &left, &right))
 }
 
-// appendNode appends what the node is the hash of.
+// appendNode appends the input of an inner node's hash.
 func appendNode(b []byte, left, right *[32]byte) []byte {
 	b = append(b, nodePrefix)
 	b = append(b, left[:]...)

@@ -49,7 +49,7 @@ func (d *Digest) CheckChain() error {
 	return nil
 }
 
-// checkUpdate enforces the order and limits of an update on top of those of its digest.
+// checkUpdate checks the digest of an update, and the order and limits of its entries.
 func checkUpdate(domain Domain, u *Update) error {
 	if err := checkDigest(domain, &u.Digest); err != nil {
 		return err

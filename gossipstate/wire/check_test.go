@@ -105,7 +105,7 @@ func TestUpdateOfMoreEntriesThanAnOwnerMayHaveIsTooLarge(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestLeafTellsEveryFieldApart(t *testing.T) {
+func TestLeafHashDependsOnEveryField(t *testing.T) {
 	base := fullEntry()
 	changes := map[string]func(*wire.Entry){
 		"key":                  func(e *wire.Entry) { e.Key += "x" },
@@ -133,20 +133,20 @@ func TestLeafTellsEveryFieldApart(t *testing.T) {
 	}
 }
 
-func TestOrders(t *testing.T) {
+func TestCompareOrdersIDsDigestsAndEntries(t *testing.T) {
 	low, high := wire.ID{0: 1}, wire.ID{0: 1, 31: 1}
 	require.Negative(t, low.Compare(high))
 	require.Positive(t, high.Compare(low))
 	require.Zero(t, low.Compare(low))
 
-	digests := []wire.Digest{ // rising
+	digests := []wire.Digest{ // in ascending order
 		{Generation: 1, Version: 1},
 		{Generation: 1, Version: 1, Root: wire.Root{31: 1}},
 		{Generation: 1, Version: 1, Root: wire.Root{0: 1}},
 		{Generation: 1, Version: 9},
 		{Generation: 2, Version: 1},
 	}
-	entries := []wire.Entry{ // rising
+	entries := []wire.Entry{ // in ascending order
 		{Version: 1, Key: "b"}, {Version: 2, Key: "Z"}, {Version: 2, Key: "a"}, {Version: 2, Key: "a\x00"}, {Version: 2, Key: "é"}, {Version: 10, Key: "a"},
 	}
 	for i := range digests {
@@ -161,7 +161,7 @@ func TestOrders(t *testing.T) {
 	}
 }
 
-func TestShortForms(t *testing.T) {
+func TestStringAndNameMethods(t *testing.T) {
 	require.Equal(t, "01020304", wire.ID{1, 2, 3, 4, 5}.String())
 	require.Equal(t, uint32(0xa0a1a2a3), sampleAnchor.Name())
 	require.Equal(t, "running", wire.Running.String())

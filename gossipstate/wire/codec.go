@@ -124,7 +124,8 @@ func EncodedSize(e *Entry) int {
 	return protowire.SizeTag(updateEntries) + protowire.SizeBytes(n)
 }
 
-// sizeBytes is the size of a field of n bytes with its tag, which is one byte below field 16. Empty ones are left out.
+// sizeBytes returns the encoded size of a field of n bytes with a one-byte tag (fields 1 to 15). Empty fields are
+// omitted.
 func sizeBytes(n int) int {
 	if n == 0 {
 		return 0
@@ -139,9 +140,9 @@ func sizeVarint(v uint64) int {
 	return 1 + protowire.SizeVarint(v)
 }
 
-// Field numbers at which lists stand.
+// The protobuf field numbers of the lists and messages that are checked before decoding.
 const (
-	updateSigned   protowire.Number = 1 // pb.Update.signed: one, but protobuf allows it in pieces
+	updateSigned   protowire.Number = 1 // pb.Update.signed: a single message, but protobuf allows it to be split
 	updateEntries  protowire.Number = 3 // pb.Update.entries
 	frameHello     protowire.Number = 1 // pb.SyncFrame.hello
 	frameItems     protowire.Number = 2 // pb.SyncFrame.items
@@ -152,7 +153,7 @@ const (
 	frameCells     protowire.Number = 7 // pb.SyncFrame.cells
 	frameHashes    protowire.Number = 8 // pb.SyncFrame.hashes
 	frameReview    protowire.Number = 9 // pb.SyncFrame.review
-	insideList     protowire.Number = 2 // the second field of each of these, and of pb.BeatHello
+	insideList     protowire.Number = 2 // the list in each of these messages, and in pb.BeatHello
 	helloForgotten protowire.Number = 3 // pb.SyncHello.forgotten
 	wantStaged     protowire.Number = 4 // pb.SyncWant.staged
 	updateBeat     protowire.Number = 4 // pb.SyncUpdate.beat
@@ -162,13 +163,13 @@ const (
 	beatAnswers    protowire.Number = 7 // pb.BeatFrame.answers
 )
 
-// limitList refuses a message in which the field at the end of path occurs more than limit times, before a decoder allocates
-// one value for each: an empty element is 2 bytes on the wire and 100 times that in memory.
+// limitList returns an error if the field at the end of path occurs more than limit times. It runs before the decoder
+// allocates the elements: an empty one takes 2 bytes on the wire and 100 times that in memory.
 func limitList(b []byte, limit int, path ...protowire.Number) error {
 	return walkList(b, limit, func([]byte) error { return nil }, path...)
 }
 
-// limitMessages is limitList for elements that are messages: it refuses one that is not well-formed, too.
+// limitMessages is limitList for elements that are messages. It also rejects a malformed element.
 func limitMessages(b []byte, limit int, path ...protowire.Number) error {
 	return walkList(b, limit, wellFormed, path...)
 }
@@ -184,8 +185,8 @@ func walkList(b []byte, limit int, check func([]byte) error, path ...protowire.N
 	return nil
 }
 
-// count is how often the field at the end of path occurs. An element of a wire type that is not the field's is left to the
-// decoder, which refuses it.
+// count returns how often the field at the end of path occurs. It leaves an element of the wrong wire type for the
+// decoder to reject.
 func count(b []byte, check func([]byte) error, path []protowire.Number) (int, error) {
 	total := 0
 	for len(b) > 0 {
@@ -230,7 +231,7 @@ func wellFormed(b []byte) error {
 	return nil
 }
 
-// marshal encodes a message of our own making: it cannot fail.
+// marshal encodes a message that this package has built. An error is a bug, so it panics.
 func marshal(m interface{ MarshalVT() ([]byte, error) }) []byte {
 	b, err := m.MarshalVT()
 	if err != nil {
@@ -303,7 +304,8 @@ func entryFromPB(m *pb.Entry, copies *arena) Entry {
 	}
 }
 
-// own is a copy of b, which belongs to the message it was decoded from; nil for empty, so that "absent" and "empty" are one.
+// own returns a copy of b, which aliases the encoded message. It returns nil if b is empty, so that absent and empty
+// are equal.
 func own(b []byte) []byte {
 	if len(b) == 0 {
 		return nil

@@ -49,7 +49,7 @@ func (e enveloped) verify(table *KeyTable) error {
 	return err
 }
 
-func TestOneEquationAgreesWithTwoOnPointsOfSmallOrder(t *testing.T) {
+func TestCombinedSignatureCheckMatchesSeparateOnesOnSmallOrderPoints(t *testing.T) {
 	for i := range 8 * 8 * 8 {
 		e := newEnveloped(i/64, i/8%8, i%8)
 		_, err := Verify(envelopeDomain, e.update)
@@ -62,7 +62,7 @@ func TestOneEquationAgreesWithTwoOnPointsOfSmallOrder(t *testing.T) {
 	}
 }
 
-func TestOneEquationCoversEveryByte(t *testing.T) {
+func TestCombinedSignatureCheckCoversEveryByte(t *testing.T) {
 	e := newEnveloped(0, 0, 0)
 	table := NewKeyTable(e.update.Digest.Owner)
 	for _, b := range [][]byte{e.envelope, e.signature[:], e.update.Signed.Digest, e.update.Signed.Signature} {
@@ -76,7 +76,7 @@ func TestOneEquationCoversEveryByte(t *testing.T) {
 	require.NoError(t, e.verify(NewKeyTable(ID{2})), "the table of another owner is not used")
 }
 
-func TestOneEquationRejectsAlteredScalars(t *testing.T) {
+func TestCombinedSignatureCheckRejectsAlteredScalars(t *testing.T) {
 	add := func(signature []byte, n *big.Int) {
 		s := signature[32:]
 		slices.Reverse(s)

@@ -134,19 +134,19 @@ type Want struct {
 
 // Cursor is the position reached in a multi-part update. A peer that would send the same update resumes after it.
 type Cursor struct {
-	Generation Generation // of the parts, at least 1
-	Previous   Version    // of the parts
+	Generation Generation // the generation of the parts received so far, at least 1
+	Previous   Version    // Update.Previous of those parts
 	Floor      Version    // of the first part's digest
 	Version    Version    // of the last entry, above Previous
 	Key        string     // of the last entry
-	Newest     Version    // of the parts' digests, at least Version
+	Newest     Version    // the highest version among the parts' digests, at least Version
 }
 
 // SyncUpdate carries one update, and the age of the sender's latest proof of life of its owner.
 type SyncUpdate struct {
 	Topic  string
 	Update Update
-	Age    time.Duration // whole ms
+	Age    time.Duration // in whole milliseconds
 	Beat   *Beat         // on "members", the owner's newest beat known to the sender; nil if none
 }
 
@@ -262,7 +262,8 @@ func UnmarshalSyncFrame(b []byte) (SyncFrame, error) {
 	return f, err
 }
 
-// syncLists are the lists of a sync frame, with the most elements of each, and its single messages, which may come in pieces.
+// syncLists gives the path and the maximum length of each list in a sync frame. It also has the single messages, which
+// protobuf allows to be split.
 var syncLists = []struct {
 	limit int
 	path  []protowire.Number
@@ -294,7 +295,7 @@ func limitSyncFrame(b []byte) error {
 	return nil
 }
 
-// checkRow refuses bytes that are not at least least elements of size bytes each.
+// checkRow returns an error unless b consists of whole elements of size bytes, and has least or more of them.
 func checkRow(b []byte, size, least int) error {
 	if len(b)%size != 0 || len(b) < least*size {
 		return fmt.Errorf("%w: elements of %d bytes in a field of %d bytes", ErrMalformed, size, len(b))
@@ -413,7 +414,7 @@ func syncUpdateFromPB(m *pb.SyncUpdate) (*SyncUpdate, error) {
 	if err != nil {
 		return nil, err
 	}
-	const maxAge = 365 * 24 * time.Hour // longer ago than anything is kept; guards the multiplication
+	const maxAge = 365 * 24 * time.Hour // longer than any retention; keeps the conversion from overflowing
 	age := min(m.Age, uint64(maxAge.Milliseconds()))
 	s := &SyncUpdate{Topic: topic, Update: u, Age: time.Duration(age) * time.Millisecond}
 	if m.Beat != nil {

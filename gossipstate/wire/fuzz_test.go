@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// seeds adds the vectors of the given kinds, but those whose size alone is their point.
+// seeds adds the vectors of the given kinds to the corpus, except the large ones that only test size limits.
 func seeds(f *testing.F, add func(v *vector, b []byte), kinds ...string) {
 	f.Helper()
 	for _, v := range readVectors(f).Vectors {
@@ -21,8 +21,8 @@ func seeds(f *testing.F, add func(v *vector, b []byte), kinds ...string) {
 	}
 }
 
-// fuzzDecoder checks a decoder: it does not panic, what it allocates is bounded, its errors have a class, and what it read
-// is the same when it is written and read again, in as few bytes.
+// fuzzDecoder checks that a decoder does not panic, allocates a bounded amount, and returns classified errors. A
+// decoded value must survive a round trip, and its encoding must not be longer than the input.
 func fuzzDecoder[T any](f *testing.F, decode func([]byte) (T, error), encode func(*T) []byte, kinds ...string) {
 	seeds(f, func(_ *vector, b []byte) { f.Add(b) }, kinds...)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -62,8 +62,8 @@ func FuzzUnmarshalBeatFrame(f *testing.F) {
 	fuzzDecoder(f, wire.UnmarshalBeatFrame, wire.MarshalBeatFrame, "beat_frame")
 }
 
-// FuzzVerify verifies whatever decodes, as it came and signed anew by alice: only the second gets past the signature often
-// enough to try the rules, and there the reference must agree.
+// FuzzVerify verifies every input that decodes, both unchanged and signed again by alice. Only the latter gets past the
+// signature check often enough to exercise the other rules, and its result must match the reference.
 func FuzzVerify(f *testing.F) {
 	seeds(f, func(v *vector, b []byte) { f.Add(b, v.Network, v.Topic) }, "update")
 	seeds(f, func(v *vector, b []byte) { f.Add([]byte(message(nil).sub(1, b)), v.Network, v.Topic) }, "signed_digest")

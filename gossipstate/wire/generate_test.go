@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWriteVectors adds the vectors that vectors.json lacks, when P2PNODE_WRITE_VECTORS is set. It never changes one that is
-// there: a vector that no longer comes out the same means that the protocol has changed, and needs a new name.
+// TestWriteVectors adds missing vectors to vectors.json if P2PNODE_WRITE_VECTORS is set. It never changes an existing
+// one: a different result means that the protocol has changed, and the vector then needs a new name.
 func TestWriteVectors(t *testing.T) {
 	if os.Getenv("P2PNODE_WRITE_VECTORS") == "" {
 		t.Skip("P2PNODE_WRITE_VECTORS is not set")
@@ -34,7 +34,8 @@ func TestWriteVectors(t *testing.T) {
 	require.NoError(t, os.WriteFile(vectorsFile, b.Bytes(), 0o644))
 }
 
-// changedVectors names the old vectors that are not among made as they were. Their prose may be improved.
+// changedVectors returns the names of the old vectors that are missing or different in made. It ignores their
+// descriptions.
 func changedVectors(old, made []vector) (changed []string) {
 	byName := map[string]vector{}
 	for _, v := range made {
@@ -83,7 +84,7 @@ func makeVectors(t *testing.T) vectorFile {
 	return f
 }
 
-// vec is a vector whose bytes are b.
+// vec returns a vector with the bytes b.
 func vec(kind, name, what string, b []byte) vector {
 	return vector{Kind: kind, Name: name, What: what, Hex: hexOf(b)}
 }
@@ -103,7 +104,7 @@ func (v vector) holds(x expect) vector {
 	return v
 }
 
-// folded writes the longest row of copies of unit inside the vector as a run.
+// folded returns v with its longest run of copies of unit expressed as a repeat count.
 func (v vector) folded(unit []byte) vector {
 	u := hexOf(unit)
 	start, times := 0, 0

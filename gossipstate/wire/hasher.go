@@ -10,14 +10,14 @@ import (
 // On other processors, and with the build tag purego, it uses crypto/sha256. The zero Hasher is ready to use. It is not safe for
 // concurrent use.
 type Hasher struct {
-	lanes   [2][laneSize]byte // the message that waits, and the one that joins it
-	waiting *[32]byte         // where the sum of the first lane goes; nil: none waits
-	blocks  int               // of the one that waits
-	entry   EntryHash         // what Entry waits for: anywhere else it would be allocated
+	lanes   [2][laneSize]byte // the waiting message, and the one that is hashed together with it
+	waiting *[32]byte         // destination of the first lane's hash; nil if no message is waiting
+	blocks  int               // number of blocks in the waiting message
+	entry   EntryHash         // the result of Entry; a local variable would escape to the heap
 }
 
 const (
-	laneSize   = 3 * sha256.BlockSize  // a leaf with a content type of 81 bytes
+	laneSize   = 3 * sha256.BlockSize  // fits a leaf with a content type of up to 81 bytes
 	minPadding = 1 + 8                 // bytes: a 1 bit, and the length of the message
 	maxShort   = laneSize - minPadding // bytes of a message that fits a lane
 )
@@ -35,7 +35,7 @@ func (h *Hasher) Entry(e *Entry) EntryHash {
 // Entries returns the result of Entry for each entry, in order.
 func (h *Hasher) Entries(entries []Entry) []EntryHash {
 	hashes := make([]EntryHash, len(entries))
-	for _, step := range [...]func(*EntryHash, *Entry){h.key, h.value, h.leaf} { // like with like: they have as many blocks
+	for _, step := range [...]func(*EntryHash, *Entry){h.key, h.value, h.leaf} { // inputs of one kind tend to have equal block counts
 		for i := range entries {
 			step(&hashes[i], &entries[i])
 		}
@@ -46,7 +46,7 @@ func (h *Hasher) Entries(entries []Entry) []EntryHash {
 
 func (h *Hasher) key(dst *EntryHash, e *Entry) { h.sum(&dst.Key, append(h.lane(), e.Key...)) }
 
-// value leaves the hash of the value in the place of the leaf, which is made of it.
+// value stores the hash of e's value in dst.Leaf, where leaf uses it as input and overwrites it.
 func (h *Hasher) value(dst *EntryHash, e *Entry) {
 	value := e.Value
 	if len(value) <= maxShort {
@@ -87,7 +87,8 @@ func (h *Hasher) lane() []byte {
 	return lane[:0]
 }
 
-// sum sets dst to the SHA-256 of message, now or later. A short message must have been appended to h.lane().
+// sum sets dst to the SHA-256 of message, possibly only in a later call. A short message must have been appended to
+// h.lane().
 func (h *Hasher) sum(dst *[32]byte, message []byte) {
 	if !hasSHA || len(message) > maxShort {
 		*dst = sha256.Sum256(message)

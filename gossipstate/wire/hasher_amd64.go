@@ -9,7 +9,7 @@ import "github.com/klauspost/cpuid/v2"
 // hasSHA reports whether sumOne and sumTwo may be called.
 var hasSHA = cpuid.CPU.Supports(cpuid.SHA, cpuid.AVX)
 
-// sumOne sets dst to the SHA-256 of the padded message in the first blocks of lane: at least one.
+// sumOne sets dst to the SHA-256 of the padded message in lane, which has the given number of blocks, at least 1.
 //
 //go:noescape
 func sumOne(dst *[32]byte, lane *[laneSize]byte, blocks int)
@@ -19,16 +19,17 @@ func sumOne(dst *[32]byte, lane *[laneSize]byte, blocks int)
 //go:noescape
 func sumTwo(first, second *[32]byte, lanes *[2][laneSize]byte, blocks int)
 
-// initialHash is that of FIPS 180-4, 5.3.3, in the order in which the instructions keep the working variables.
+// initialHash is the initial hash value of FIPS 180-4, 5.3.3, in the order in which the SHA instructions keep the
+// variables.
 var initialHash = [8]uint32{
 	0x9b05688c, 0x510e527f, 0xbb67ae85, 0x6a09e667, // f, e, b, a
 	0x5be0cd19, 0x1f83d9ab, 0xa54ff53a, 0x3c6ef372, // h, g, d, c
 }
 
-// bigEndian is the shuffle that turns the bytes of each of four words around.
+// bigEndian is the shuffle mask that reverses the bytes in each of four words.
 var bigEndian = [16]byte{3, 2, 1, 0, 7, 6, 5, 4, 11, 10, 9, 8, 15, 14, 13, 12}
 
-// roundConstants are those of FIPS 180-4, 4.2.2.
+// roundConstants are the SHA-256 constants of FIPS 180-4, 4.2.2.
 var roundConstants = [64]uint32{
 	0x428a2f98, 0x71374491, 0xb5c0fbcf, 0xe9b5dba5, 0x3956c25b, 0x59f111f1, 0x923f82a4, 0xab1c5ed5,
 	0xd807aa98, 0x12835b01, 0x243185be, 0x550c7dc3, 0x72be5d74, 0x80deb1fe, 0x9bdc06a7, 0xc19bf174,

@@ -11,7 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// entriesOfEveryLength have every padding, and both sides of every limit, in key, value and leaf.
+// entriesOfEveryLength returns entries whose keys, values and leaves cover every padding length and both sides of every
+// limit.
 func entriesOfEveryLength() []Entry {
 	entries := []Entry{{Key: "key", Value: make([]byte, MaxValue), ContentType: strings.Repeat("c", MaxMeta), Version: 1, Clock: 1}}
 	for n := range MaxKey + 1 {
@@ -30,7 +31,7 @@ func TestAHasherIsRightWithoutSHAInstructions(t *testing.T) {
 	defer func(had bool) { hasSHA = had }(hasSHA)
 	hasSHA = false
 	TestEntriesHashTogetherAsOneByOne(t)
-	TestANodeMayBeMadeOfOneThatStillWaits(t)
+	TestNodeHashMayDependOnAPendingHash(t)
 	TestSumIsSHA256AtEveryLength(t)
 }
 
@@ -67,7 +68,7 @@ func requireHashes(t require.TestingT, h *Hasher, entries ...Entry) {
 	require.Equal(t, before, fmt.Sprint(entries), "the entries are not written to")
 }
 
-func TestANodeMayBeMadeOfOneThatStillWaits(t *testing.T) {
+func TestNodeHashMayDependOnAPendingHash(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h Hasher
 		n := rapid.IntRange(1, 12).Draw(t, "nodes")

@@ -21,7 +21,7 @@ var (
 	sampleGen    = wire.Generation(1_760_000_000<<16 | 0x1234)
 )
 
-// emptyDigest is the smallest digest of alice on an ordinary topic, filledDigest one with entries, memberDigest one with
+// emptyDigest returns alice's smallest digest on an ordinary topic. filledDigest has entries, and memberDigest has
 // every field set, as on members.
 func emptyDigest() wire.Digest {
 	return wire.Digest{Owner: alice.id, Generation: sampleGen, Version: 1}
@@ -40,7 +40,7 @@ func memberDigest() wire.Digest {
 	return d
 }
 
-// sampleStrands are n anchors, each of 16 times its number.
+// sampleStrands returns n anchors. The i-th consists of 16 bytes with the value i, counting from 1.
 func sampleStrands(n int) (anchors wire.Anchors) {
 	for i := range n {
 		anchors += wire.Anchors(bytes.Repeat([]byte{byte(i + 1)}, len(wire.Anchor{})))
@@ -48,7 +48,7 @@ func sampleStrands(n int) (anchors wire.Anchors) {
 	return anchors
 }
 
-// with is d with one thing changed.
+// with returns a copy of v to which change has been applied.
 func with[T any](v T, change func(*T)) T {
 	change(&v)
 	return v
@@ -84,18 +84,18 @@ func validDigests() []vector {
 	}
 }
 
-// withoutEntries is the encoding of d but for its count of entries, which must be under 128.
+// withoutEntries returns the encoding of d without its count of entries, which must be under 128.
 func withoutEntries(d *wire.Digest) []byte {
 	return bytes.Replace(slowDigest(d), message(nil).uint(6, uint64(d.Entries)), nil, 1)
 }
 
-// reorderedDigest is the encoding of d with its owner last.
+// reorderedDigest returns the encoding of d with the owner field last.
 func reorderedDigest(d *wire.Digest) message {
 	owner := message(nil).bytes(1, d.Owner[:])
 	return append(bytes.Clone(slowDigest(d)[len(owner):]), owner...)
 }
 
-// paddedDigest is the encoding of d with two needless bytes in the varint of its version, which must be 300.
+// paddedDigest returns the encoding of d with two redundant bytes in the varint of its version, which must be 300.
 func paddedDigest(d *wire.Digest) message {
 	short, long := []byte{0x18, 0xac, 0x02}, []byte{0x18, 0xac, 0x82, 0x80, 0x00}
 	return bytes.Replace(slowDigest(d), short, long, 1)
@@ -203,8 +203,8 @@ func zip215Digests(t *testing.T) []vector {
 	}
 }
 
-// torsionSignature signs m with R moved by a point of order 8. The equation then holds only after multiplication by 8:
-// the one crafted signature that would split a network whose nodes do not share a rule.
+// torsionSignature signs m with a point of order 8 added to R. Only cofactored verification accepts the result, so it
+// would split a network whose nodes used different rules.
 func torsionSignature(t require.TestingT, s signer, m []byte) []byte {
 	clamped := sha512.Sum512(s.seed)
 	clamped[0] &= 248

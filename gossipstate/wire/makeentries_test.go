@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// sampleEntries are n entries in the order of an Update, each a little different: the third is a tombstone.
+// sampleEntries returns n slightly different entries, in the order of an Update. The third is a tombstone.
 func sampleEntries(n int) []wire.Entry {
 	entries := make([]wire.Entry, n)
 	for i := range entries {
@@ -43,7 +43,7 @@ func largestEntry() wire.Entry {
 	}
 }
 
-// entryFields is what an entry vector expects.
+// entryFields returns the expected fields of an entry vector.
 func entryFields(e wire.Entry) expect {
 	j, key, leaf := entryOf(&e), slowHash([]byte(e.Key)), slowLeaf(&e)
 	j.Size, j.KeyHash, j.Canonical, j.Leaf = int(slowBytes([]wire.Entry{e})), hexOf(key[:]), hexOf(slowCanonical(&e)), hexOf(leaf[:])
@@ -134,7 +134,7 @@ func roots() []vector {
 	}
 }
 
-// closeEntries are entries of which two agree in exactly the first 20 bits of their key hashes.
+// closeEntries returns entries of which two have key hashes that agree in exactly their first 20 bits.
 func closeEntries() []wire.Entry {
 	seen := map[[3]byte]int{}
 	for i := 0; ; i++ {

@@ -128,12 +128,12 @@ func invalidSyncFrames() []vector {
 	}
 }
 
-// filledFrame is a frame of nearly MaxFrame bytes whose body num is elements, over and over.
+// filledFrame returns a frame of nearly MaxFrame bytes whose field num is filled with copies of element.
 func filledFrame(num protowire.Number, element []byte) message {
 	return message(nil).sub(num, bytes.Repeat(element, (wire.MaxFrame-8)/len(element)))
 }
 
-// nestedBomb is a sync frame of nearly MaxFrame bytes with an update that is empty entries alone.
+// nestedBomb returns a sync frame of nearly MaxFrame bytes whose update consists only of copies of entry.
 func nestedBomb(entry []byte) message {
 	return message(nil).sub(4, message(nil).sub(2, bytes.Repeat(entry, (wire.MaxFrame-16)/len(entry))))
 }
@@ -142,7 +142,7 @@ func slowBeat(b *wire.Beat) message {
 	return message(nil).fixed32(1, b.Anchor).uint(2, uint64(b.Index)).bytes(3, b.Preimage[:])
 }
 
-// packed64 is a packed list of fixed64.
+// packed64 encodes values as a packed list of fixed64.
 func packed64(values ...uint64) (b []byte) {
 	for _, v := range values {
 		b = protowire.AppendFixed64(b, v)

@@ -19,7 +19,7 @@ func slowCursor(c *wire.Cursor) message {
 		uint(4, uint64(c.Version)).bytes(5, []byte(c.Key)).uint(6, uint64(c.Newest))
 }
 
-// validReconcileFrames are the sync frames by which a difference is found, and what a session tells about its end.
+// validReconcileFrames returns the vectors of the sync frames for set reconciliation and for the end of a session.
 func validReconcileFrames() []vector {
 	valid := func(name, what string, f wire.SyncFrame, b []byte) vector {
 		return vec("sync_frame", name, what, b).holds(expect{SyncFrame: syncFrameOf(&f)})

@@ -13,7 +13,7 @@ func updateVector(name, what string, domain wire.Domain, b []byte) vector {
 	return v
 }
 
-// updateFields is what the vector of a valid update expects.
+// updateFields returns the expected fields of the vector of a valid update.
 func updateFields(u *wire.Update) expect {
 	j := updateOf(u)
 	for i := range u.Entries {

@@ -26,7 +26,7 @@ func drawSigner(t *rapid.T) signer {
 	return newSigner(rapid.SliceOfN(rapid.Byte(), ed25519.SeedSize, ed25519.SeedSize).Draw(t, "seed"))
 }
 
-// drawEntry is a valid entry with p < version <= v.
+// drawEntry draws a valid entry with p < version <= v.
 func drawEntry(t *rapid.T, p, v wire.Version) wire.Entry {
 	e := wire.Entry{
 		Key: drawKey.Draw(t, "key"), Version: wire.Version(rapid.Uint64Range(uint64(p)+1, uint64(v)).Draw(t, "entry version")),
@@ -47,7 +47,7 @@ func noEmpty(b []byte) []byte {
 	return b
 }
 
-// drawUpdate is a valid update of a random owner for domain.
+// drawUpdate draws a valid update for domain, with the given signer as its owner.
 func drawUpdate(t *rapid.T, domain wire.Domain, by signer) wire.Update {
 	d := wire.Digest{Owner: by.id, Generation: wire.Generation(rapid.Uint64Min(1).Draw(t, "generation")), Version: wire.Version(rapid.Uint64Min(1).Draw(t, "version"))}
 	d.Floor = wire.Version(rapid.Uint64Max(uint64(d.Version)).Draw(t, "floor"))
@@ -102,7 +102,7 @@ func TestSignMarshalUnmarshalVerify(t *testing.T) {
 	})
 }
 
-func TestAnyFlippedBitOfWhatIsSignedFails(t *testing.T) {
+func TestFlippingAnySignedBitFailsVerification(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		domain := drawDomain(t)
 		u := drawUpdate(t, domain, drawSigner(t))
@@ -144,7 +144,7 @@ func TestVerifyAgreesWithTheReference(t *testing.T) {
 	})
 }
 
-// requireVerdict fails t unless Verify says of u, which its owner signed, what the reference says.
+// requireVerdict fails t unless Verify and the reference give the same result for u, which has a valid signature.
 func requireVerdict(t require.TestingT, domain wire.Domain, u wire.Update) {
 	_, err := wire.Verify(domain, u)
 	faults := slowFaults(domain.Topic, &u)
@@ -155,7 +155,7 @@ func requireVerdict(t require.TestingT, domain wire.Domain, u wire.Update) {
 	require.True(t, faults[classOf(t, err)], "%v, the reference says %v", err, faults)
 }
 
-// breakUpdate changes one thing about u, for the worse or not.
+// breakUpdate makes one random change to u, which may or may not make it invalid.
 func breakUpdate(t *rapid.T, u *wire.Update) {
 	small := rapid.Uint64Max(3)
 	switch rapid.IntRange(0, 9).Draw(t, "fault") {

@@ -6,5 +6,5 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/puretest"
 )
 
-// The package itself: pb holds generated code, which keeps a lazily built type table behind a sync.Once.
+// Only this package is checked, not pb, whose generated code builds a type table lazily behind a sync.Once.
 func TestPackageIsPure(t *testing.T) { puretest.Check(t, ".") }

@@ -11,10 +11,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file is the protocol a second time: slow, and written from the prose of doc.go rather than from the code. Golden
-// vectors are made with it, and the code is checked against it.
+// This file is a slow reference implementation, written from the text of doc.go rather than from the code. It generates
+// the golden vectors, and the code is checked against it.
 
-// slowCanonical is the canonical entry, laid out by offset as the picture in doc.go shows it.
+// slowCanonical encodes the canonical entry, at the offsets that the diagram in doc.go shows.
 func slowCanonical(e *wire.Entry) []byte {
 	b := make([]byte, 69+len(e.ContentType)+len(e.Ext))
 	binary.BigEndian.PutUint64(b[0:], uint64(e.Version))
@@ -48,8 +48,8 @@ func slowLeaf(e *wire.Entry) [32]byte {
 	return slowHash([]byte{0}, key[:], slowCanonical(e))
 }
 
-// slowRoot is the Merkle root over entries, whose keys differ, in any order: one leaf stands for itself; more are split at
-// the first bit of SHA-256(key), the most significant first, in which they differ: 0 goes left, 1 right.
+// slowRoot returns the Merkle root of entries with distinct keys, in any order. A single leaf is its own root. Several
+// are split at the first bit of SHA-256(key), most significant first, in which they differ: 0 goes left, 1 right.
 func slowRoot(entries []wire.Entry) wire.Root {
 	if len(entries) == 0 {
 		return wire.Root{}
@@ -82,13 +82,14 @@ func slowBytes(entries []wire.Entry) (n uint64) {
 	return n
 }
 
-// slowSigningBytes is what an owner signs.
+// slowSigningBytes returns the message that an owner signs.
 func slowSigningBytes(network, topic string, digest []byte) []byte {
 	s := "p2pnode/digest/1" + string(rune(len(network))) + network + string(rune(len(topic))) + topic
 	return append([]byte(s), digest...)
 }
 
-// slowFaults lists, by error class, every rule that u breaks on topic, signature aside. None means that u is valid.
+// slowFaults returns the error classes of all rules that u violates on topic, ignoring the signature. It is empty if u
+// is valid.
 func slowFaults(topic string, u *wire.Update) map[string]bool {
 	faults := slowDigestFaults(topic, &u.Digest)
 	if u.Previous > u.Digest.Version || u.More && len(u.Entries) == 0 {
@@ -181,7 +182,7 @@ func (m message) bytes(num protowire.Number, v []byte) message {
 	return m.sub(num, v)
 }
 
-// sub adds a message, or an element of a list, which is there even when it is empty.
+// sub appends a nested message or a list element, which is encoded even if it is empty.
 func (m message) sub(num protowire.Number, v []byte) message {
 	return protowire.AppendBytes(protowire.AppendTag(slices.Clip(m), num, protowire.BytesType), v)
 }

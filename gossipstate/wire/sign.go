@@ -64,8 +64,8 @@ func Sign(domain Domain, d *Digest, sign Signer) SignedDigest {
 	return SignedDigest{Digest: encoded, Signature: sign(domain.SigningBytes(encoded))}
 }
 
-// zip215 is the cofactored rule under which single and batch verification accept the same signatures, so that no crafted
-// one is valid for some nodes and not for others. Source: ZIP 215.
+// zip215 selects the cofactored verification of ZIP 215. Single and batch verification then accept the same signatures,
+// so a crafted one cannot be valid on only some nodes.
 var zip215 = &ed25519.Options{Verify: ed25519.VerifyOptionsZIP_215}
 
 // Verified is an update whose digest is signed by its owner for the domain, and whose structure and sizes are within the limits. Whether
@@ -98,7 +98,7 @@ func Verify(domain Domain, u Update) (Verified, error) {
 	return hashed(u), nil
 }
 
-// hashed is u, which was checked, with the hashes of its entries.
+// hashed returns u, which must have been verified, as a Verified with the hashes of its entries.
 func hashed(u Update) Verified {
 	return Verified{update: u, hashes: new(Hasher).Entries(u.Entries)}
 }

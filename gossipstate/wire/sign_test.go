@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestSigningBytesFollowThePicture(t *testing.T) {
+func TestSigningBytesMatchTheDocumentedLayout(t *testing.T) {
 	got := wire.Domain{Network: "net", Topic: "main"}.SigningBytes([]byte{0xd1, 0xd2})
 	require.Equal(t, "p2pnode/digest/1\x03net\x04main\xd1\xd2", string(got))
 }
@@ -53,7 +53,8 @@ func TestSignedDigestVerifiesForItsDomainAlone(t *testing.T) {
 	}
 }
 
-// A digest is at home either on members or elsewhere: its beat fields say so before its signature does.
+// Only digests on members have beat fields, so a digest on the wrong kind of topic is rejected before its signature is
+// checked.
 func TestDigestOfMembersIsMalformedElsewhere(t *testing.T) {
 	d, m := filledDigest(), memberDigest()
 	require.ErrorIs(t, wire.VerifyDigest(membersDomain, &d, wire.Sign(mainDomain, &d, alice.sign)), wire.ErrMalformed)
@@ -92,9 +93,9 @@ func TestEverySingleFlippedBitFails(t *testing.T) {
 	}
 }
 
-// All owners and R of small order, with s = 0, satisfy the cofactored equation, whatever is signed; most of them do not
-// satisfy the other one. Every node must say the same: yes. Source: ZIP 215, whose 196 test cases these are.
-func TestSmallOrderSignaturesAreValidForAll(t *testing.T) {
+// With s = 0, any owner and R of small order satisfy the cofactored equation for every message, but most fail the
+// cofactorless one. All nodes must agree, so all must accept them. These are the 196 test cases of ZIP 215.
+func TestSmallOrderSignaturesAreAcceptedAsInZIP215(t *testing.T) {
 	split := 0
 	for _, owner := range smallOrder {
 		for _, r := range smallOrder {
@@ -110,7 +111,7 @@ func TestSmallOrderSignaturesAreValidForAll(t *testing.T) {
 	require.Greater(t, split, 100, "the standard library agrees: these are no edge cases")
 }
 
-func TestTorsionInRIsValidForAll(t *testing.T) {
+func TestSignatureWithTorsionInRIsAccepted(t *testing.T) {
 	d := filledDigest()
 	digest := wire.MarshalDigest(&d)
 	m := mainDomain.SigningBytes(digest)

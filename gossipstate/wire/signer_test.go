@@ -7,8 +7,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// signer is an identity of the tests. It signs with the standard library, so that signatures come from other code than
-// the one that verifies them.
+// signer is a test identity. It signs with the standard library, which is independent of the verifier under test.
 type signer struct {
 	seed []byte
 	id   wire.ID
@@ -22,7 +21,7 @@ func newSigner(seed []byte) signer {
 
 func (s signer) sign(m []byte) []byte { return ed25519.Sign(s.key, m) }
 
-// namedSigner derives an identity from a name: its seed is SHA-256 of it.
+// namedSigner returns the identity whose seed is the SHA-256 of name.
 func namedSigner(name string) signer {
 	seed := sha256.Sum256([]byte(name))
 	return newSigner(seed[:])
@@ -36,15 +35,15 @@ var (
 	membersDomain = wire.Domain{Network: "p2pnode-test", Topic: wire.Members}
 )
 
-// commit is an update of s from previous to d.Version, signed, with the digest's root, count and size made to fit state,
-// which is everything that s holds afterwards.
+// commit returns a signed update of s from previous to d.Version. The digest's root, count and size are computed from
+// state, which is all of s's entries after the update.
 func (s signer) commit(domain wire.Domain, d wire.Digest, previous wire.Version, entries, state []wire.Entry) wire.Update {
 	d.Owner = s.id
 	d.Root, d.Entries, d.Bytes = slowRoot(state), uint32(len(state)), slowBytes(state)
 	return s.seal(domain, wire.Update{Digest: d, Previous: previous, Entries: entries})
 }
 
-// seal signs u.Digest as it stands.
+// seal signs u.Digest without changing it.
 func (s signer) seal(domain wire.Domain, u wire.Update) wire.Update {
 	u.Signed = s.signDigest(domain, slowDigest(&u.Digest))
 	return u

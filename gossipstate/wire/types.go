@@ -117,7 +117,7 @@ type Entry struct {
 	Version     Version
 	Clock       Clock
 	Tombstone   bool
-	ContentType string // with Ext at most MaxMeta bytes
+	ContentType string // together with Ext at most MaxMeta bytes
 	Written     uint64 // Unix ms, as claimed by the owner; informational
 	Expires     uint64 // Unix ms, or 0 for never; the owner's node writes the tombstone
 	Ext         []byte // extension fields; signed and forwarded, but not interpreted by this package

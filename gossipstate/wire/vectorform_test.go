@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// The forms in which vectors.json states what a message holds.
+// These types are the JSON forms in which vectors.json gives the decoded contents of a message.
 
 type expect struct {
 	Digest       *digestJSON    `json:"digest,omitempty"`
@@ -62,7 +62,7 @@ type entryJSON struct {
 	Leaf        string    `json:"leaf,omitempty"`
 }
 
-// valueJSON is the value in hex when it is short; its length and SHA-256 always.
+// valueJSON gives a value's length and SHA-256, and its bytes in hex if it is short.
 type valueJSON struct {
 	Hex    string `json:"hex,omitempty"`
 	Length int    `json:"length"`
@@ -81,7 +81,7 @@ type updateJSON struct {
 	Previous    uint64       `json:"previous,string"`
 	Entries     []*entryJSON `json:"entries,omitempty"`
 	More        bool         `json:"more,omitempty"`
-	RootMatches bool         `json:"root_matches,omitempty"` // a whole snapshot: the entries make the digest's root
+	RootMatches bool         `json:"root_matches,omitempty"` // the update is a complete snapshot, whose entries give the digest's root
 }
 
 type syncFrameJSON struct {
@@ -102,7 +102,7 @@ type askJSON struct {
 	Cells uint32 `json:"cells"`
 }
 
-// rowJSON is a row of cells or hashes.
+// rowJSON is an encoded list of cells or hashes.
 type rowJSON struct {
 	Hex string `json:"hex"`
 }
@@ -327,7 +327,7 @@ func beatOf(b *wire.Beat) *beatJSON {
 	return &beatJSON{Anchor: b.Anchor, Index: b.Index, Preimage: hexOf(b.Preimage[:])}
 }
 
-// readEntries takes apart a list of entries, each framed as in an Update.
+// readEntries decodes a list of entries, each framed as in an Update.
 func readEntries(b []byte) ([]wire.Entry, error) {
 	var entries []wire.Entry
 	for len(b) > 0 {

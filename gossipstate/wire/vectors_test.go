@@ -13,10 +13,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// vectorsFile belongs to the protocol, not to this package: other implementations read it.
+// vectorsFile is part of the protocol's specification, and other implementations read it.
 const vectorsFile = "../testdata/vectors.json"
 
-// vectorFile is the whole of vectors.json. Integers of 64 bits are decimal strings, bytes are hex.
+// vectorFile is the contents of vectors.json. 64-bit integers are decimal strings, and bytes are hex.
 type vectorFile struct {
 	About   []string    `json:"about"`
 	Keys    []vectorKey `json:"keys"`
@@ -61,7 +61,7 @@ var classes = map[string]error{
 	classBadSignature: wire.ErrBadSignature,
 }
 
-// classOf names the class of err; it fails the test when err has none or several.
+// classOf returns the error class of err. It fails the test unless err has exactly one.
 func classOf(t require.TestingT, err error) string {
 	if err == nil {
 		return ""
@@ -76,7 +76,7 @@ func classOf(t require.TestingT, err error) string {
 	return found[0]
 }
 
-// bytes are the bytes of the message: hex, then the run, then the tail.
+// bytes returns the message: Hex, then the repeated run, then Tail.
 func (v *vector) bytes(t require.TestingT) []byte {
 	b := unhex(t, v.Hex)
 	if v.Repeat != nil {
@@ -108,8 +108,8 @@ func parseVectors(t require.TestingT, b []byte) vectorFile {
 	return f
 }
 
-// checkers read the bytes of one kind of vector as a receiver does: what they hold, how this implementation writes the
-// same again, and the error.
+// checkers decode each kind of vector as a receiver does. They return the contents, their encoding by this
+// implementation, and the error.
 var checkers = map[string]func(v *vector, b []byte) (*expect, []byte, error){
 	"digest":        checkDigestVector,
 	"signed_digest": checkSignedVector,
@@ -151,7 +151,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-func TestVectorsNameTheirKeys(t *testing.T) {
+func TestVectorKeysMatchTheirSeeds(t *testing.T) {
 	for _, k := range readVectors(t).Keys {
 		s := newSigner(unhex(t, k.Seed))
 		require.Equal(t, k.Owner, hexOf(s.id[:]), k.Name)
@@ -166,7 +166,7 @@ func checkDigestVector(_ *vector, b []byte) (*expect, []byte, error) {
 	return &expect{Digest: digestOf(&d)}, wire.MarshalDigest(&d), nil
 }
 
-// checkSignedVector reads a signed digest through the message that is nothing else: an update without entries.
+// checkSignedVector decodes a signed digest by wrapping it in an update without entries.
 func checkSignedVector(v *vector, b []byte) (*expect, []byte, error) {
 	u, err := wire.UnmarshalUpdate(message(nil).sub(1, b))
 	if err != nil {
@@ -249,7 +249,7 @@ func checkBeatFrameVector(_ *vector, b []byte) (*expect, []byte, error) {
 	return &expect{BeatFrame: beatFrameOf(&f)}, wire.MarshalBeatFrame(&f), nil
 }
 
-// checkBeatVector reads a beat through the frame that holds nothing else.
+// checkBeatVector decodes a beat by wrapping it in an otherwise empty frame.
 func checkBeatVector(_ *vector, b []byte) (*expect, []byte, error) {
 	f, err := wire.UnmarshalBeatFrame(message(nil).sub(3, b))
 	if err != nil {
@@ -259,7 +259,7 @@ func checkBeatVector(_ *vector, b []byte) (*expect, []byte, error) {
 	return &expect{Beat: beatOf(&f.Beats[0])}, again[2:], nil
 }
 
-// rootOf is the Merkle root over leaves with this package's node hash.
+// rootOf computes the Merkle root of leaves with this package's node hash.
 func rootOf(leaves []wire.EntryHash) wire.Root {
 	if len(leaves) == 0 {
 		return wire.Root{}

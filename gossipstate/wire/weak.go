@@ -5,7 +5,7 @@ package wire
 // cannot serve as an identity. VerifyDigest still accepts it, because all nodes must agree on which signatures are valid. A replica
 // rejects the owner instead.
 func (id ID) Weak() bool {
-	id[31] &= 0x7f // the sign of x
+	id[31] &= 0x7f // clear the sign bit of x
 	for i := range weakY {
 		if id == weakY[i] {
 			return true
