@@ -279,8 +279,8 @@ func (h *history) checkEvent(s *modelSubscriber, got *Event) {
 	s.got[e] = true
 }
 
-// excused reports whether the subscriber has had a notice about cause, or about an event between cause and effect. An event that its
-// author has lost may be unknown to everybody else, so there can be no notice about it.
+// excused reports whether the subscriber has had a notice about cause, or about an event between cause and effect. An
+// event that its author has lost may be unknown to all other nodes, so there can be no notice about it.
 func (h *history) excused(s *modelSubscriber, cause, effect *sentEvent) bool {
 	for _, e := range h.events {
 		if (s.noticed[e] || e.lost && !s.got[e]) && e.follows(cause) && effect.follows(e) {

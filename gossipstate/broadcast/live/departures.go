@@ -123,7 +123,8 @@ func (b *Broadcaster) report(ctx context.Context) error {
 	return err
 }
 
-// nextReport returns what this node's report should hold, and whether that includes a departure that nobody has reported.
+// nextReport returns what this node's report should hold, and whether that includes a departure that no member has
+// reported.
 func (b *Broadcaster) nextReport() (report Cursor, due bool) {
 	if !b.cfg.Trusted {
 		return Cursor{}, false

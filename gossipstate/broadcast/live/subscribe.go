@@ -93,8 +93,9 @@ func (b *Broadcaster) start(ctx context.Context, o SubscribeOptions) (Cursor, er
 	return b.node.Cursor(), nil
 }
 
-// Subscribe yields events and gaps in delivery order. The subscription starts when the iteration does; to fix the start earlier, pass
-// the result of Present as After. A slow subscriber delays nobody, and gets gaps for events that are dropped before it reads them.
+// Subscribe yields events and gaps in delivery order. The subscription starts when the iteration does; to fix the start
+// earlier, pass the result of Present as After. A slow subscriber delays no other, and gets gaps for events that are
+// dropped before it reads them.
 //
 // The sequence ends when the caller stops iterating, or with an error: *gossipstate.NameError, replica.ErrStopped or that of ctx. The
 // caller may call Send while iterating.
