@@ -16,8 +16,8 @@ const linkPrefix = "p2plink1_"
 // ErrBadLink means that a text is not a whole link.
 var ErrBadLink = errors.New("the link is mistyped or incomplete")
 
-// Link is all that a subscriber needs to read a published topic, or any topic of an open network. It holds no secret. Whoever
-// can alter a link can name other authorities, so pass it on as you would a public key.
+// Link is all that a subscriber needs to read a published topic, or any topic of an open network. It holds no secret.
+// An attacker who can alter a link can name other authorities, so pass it on as you would a public key.
 type Link struct {
 	Network     string
 	Topic       string

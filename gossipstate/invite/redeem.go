@@ -115,7 +115,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 			}
 		})
 	}
-	// A peer that discovery has found can forward the request too. It may be anybody, so its answer is ignored.
+	// A peer that discovery has found can forward the request too. It is not trusted, so its answer is ignored.
 	unlisted := slices.DeleteFunc(h.Network().Peers(), t.names)
 	for _, id := range unlisted[:min(len(unlisted), maxUnlisted)] {
 		wg.Go(func() { _, _ = t.ask(ctx, h, peer.AddrInfo{ID: id}, r) })
