@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-func TestRiseFallAndTheSecondLook(t *testing.T) {
+func TestCheckFollowsRiseAndFallAndRetriesAFirstFailureEarly(t *testing.T) {
 	for _, c := range []struct {
 		rise, fall      int
 		results, listed string // + passes and - fails

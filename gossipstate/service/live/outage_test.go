@@ -59,7 +59,7 @@ func TestCutOffNodesKeepTheLastStatuses(t *testing.T) {
 	}
 }
 
-func TestOutageHidesOnlySilenceAndEnds(t *testing.T) {
+func TestOutageModeMasksOnlySilentMembersAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
 		c := layertest.New(t, 5, advertised, trusting)
@@ -100,7 +100,7 @@ func TestOutageCoversARestartOnTheOtherSide(t *testing.T) {
 	})
 }
 
-func TestOutageBeginsWhenFewAccuseMany(t *testing.T) {
+func TestOutageModeBeginsWhenFewMembersAccuseMany(t *testing.T) {
 	now := time.Now()
 	sixDeaths := func(accusers int, refuses bool) []replica.Member {
 		members := []replica.Member{{ID: "0", Self: true}}

@@ -283,7 +283,7 @@ func TestRevokedNodeHasNoCatalogUntilItIsGrantedAgain(t *testing.T) {
 	})
 }
 
-func TestBulkChangesAreWhole(t *testing.T) {
+func TestBulkChangesReachTheCatalogAtomically(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
 		<-a.Synced()
