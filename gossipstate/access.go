@@ -111,7 +111,7 @@ func (a *Access) add(s *State, authority ID) {
 	})
 }
 
-// outweighs is the order of the entries under one key of the access list.
+// outweighs reports whether r wins over other, an entry under the same key of the access list.
 func (r Record) outweighs(other Record) bool {
 	if other.Entry == nil {
 		return true
@@ -126,7 +126,7 @@ func (r Record) outweighs(other Record) bool {
 		bytes.Compare(r.Entry.Value, other.Entry.Value), r.Owner.Compare(other.Owner)) > 0
 }
 
-// named are the authorities that the list names so far and that have no rank yet.
+// named returns the authorities that the list names so far and that have no rank yet.
 func (a *Access) named() []ID {
 	var all []ID
 	for key, r := range a.entries {
@@ -163,7 +163,7 @@ func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	}
 }
 
-// ownerIn is the owner that a key names behind prefix.
+// ownerIn parses the owner ID that follows prefix in key.
 func ownerIn(key, prefix string) (id ID, ok bool) {
 	digits, ok := strings.CutPrefix(key, prefix)
 	if !ok || len(digits) != 2*len(id) || strings.ToLower(digits) != digits {

@@ -120,7 +120,7 @@ func (a *Access) OpenWrite(prefix string) ([]Mutation, error) {
 	return []Mutation{a.drop(key)}, nil
 }
 
-// ruled are the writers of the rule for exactly that prefix.
+// ruled returns the writers of the rule for exactly that prefix.
 func (a *Access) ruled(prefix string) []ID {
 	if a.writers == nil {
 		return nil
@@ -141,7 +141,7 @@ func (a *Access) Agree(s *State, by ID) []Mutation {
 			edit = append(edit, Mutation{Key: key, Delete: true, Clock: r.Entry.Clock})
 		}
 	}
-	for id := range a.ranks { // those whom only the configuration names, by included
+	for id := range a.ranks { // add the authorities that only the configuration names, including by itself
 		if key := keyOf(memberPrefix, id); a.entries[key].Entry == nil {
 			edit = append(edit, Mutation{Key: key, Value: []byte(RoleAuthority), Clock: 1})
 		}

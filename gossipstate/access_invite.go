@@ -36,7 +36,7 @@ type Invite struct {
 	ReadOnly bool   // its members get RoleReadOnly
 }
 
-// InviteStatus says whether an invite can be used.
+// InviteStatus indicates whether an invite can be used.
 type InviteStatus string
 
 // The statuses of an invite.

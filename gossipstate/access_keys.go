@@ -21,8 +21,9 @@ const (
 	maxFormer = 256
 )
 
-// KeepValues says whether the changes of the write rule for prefix keep the values that their writers may no longer
-// write. Commit it together with the change. A permitted writer then adopts those values; otherwise they are hidden.
+// KeepValues returns the mutations that set whether a change of the write rule for prefix keeps the values of writers
+// that lose their permission. Commit them with the change. If keep is set, a permitted writer adopts those values;
+// otherwise they are hidden.
 func (a *Access) KeepValues(prefix string, keep bool) []Mutation {
 	value := dropValues
 	if keep {

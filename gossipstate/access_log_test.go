@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryChangeOfTheListHasItsEvents(t *testing.T) {
+func TestEveryAccessListChangeYieldsItsLogEvents(t *testing.T) {
 	a, by, member, joiner := listWith(), ID{1}, ID{2}, ID{3}
 	expect := func(edit []Mutation, want ...AccessEvent) {
 		t.Helper()

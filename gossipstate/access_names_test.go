@@ -41,7 +41,7 @@ func TestAFreeNameGoesToARunningMember(t *testing.T) {
 	require.Equal(t, ID{3}, holderOf(a, "db"))
 }
 
-func TestAMemberGivesUpItsNameByTakingAnother(t *testing.T) {
+func TestRenamedMemberReleasesItsOldName(t *testing.T) {
 	a := withNames(listWith(ID{2}), NameClaim{ID{2}, "old", 1, true})
 	a = withNames(a, NameClaim{ID{2}, "new", 2, true})
 	require.Equal(t, []ID{{}, {2}}, []ID{holderOf(a, "old"), holderOf(a, "new")})

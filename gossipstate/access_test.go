@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// board is the topic Members as some owners have it, each with a replica of its own.
+// board is a set of owners, each with its own replica of the topic Members.
 type board struct {
 	ids    []ID
 	states []*State
@@ -32,7 +32,7 @@ func newBoard(owners int) *board {
 	return b
 }
 
-// write has owner i write on its own replica.
+// write commits edit as owner i, on i's own replica.
 func (b *board) write(t tester, i int, edit []Mutation) {
 	t.Helper()
 	if len(edit) == 0 {
@@ -45,7 +45,7 @@ func (b *board) write(t tester, i int, edit []Mutation) {
 	b.states[i].Install(p)
 }
 
-// bring gives a replica owner i's copy as replica from holds it.
+// bring transfers owner i's copy from one replica to another.
 func (b *board) bring(t tester, to *State, from *State, i int) {
 	t.Helper()
 	d, _, _ := to.Digest(b.ids[i])
@@ -57,7 +57,7 @@ func (b *board) bring(t tester, to *State, from *State, i int) {
 	}
 }
 
-// edit has owner i change the list as it sees it.
+// edit applies f to owner i's view of the access list, and commits the resulting mutations as i.
 func (b *board) edit(t tester, i int, roots []ID, f func(*Access) ([]Mutation, error)) error {
 	t.Helper()
 	edit, err := f(b.states[i].Access(roots))
@@ -75,7 +75,7 @@ func (b *board) revoke(t tester, i int, roots []ID, whom int) error {
 	return b.edit(t, i, roots, func(a *Access) ([]Mutation, error) { return a.Revoke(b.ids[i], b.ids[whom]) })
 }
 
-// sync brings all replicas everything.
+// sync transfers every owner's copy to every replica.
 func (b *board) sync(t tester) {
 	t.Helper()
 	for i := range b.ids {
@@ -85,7 +85,7 @@ func (b *board) sync(t tester) {
 	}
 }
 
-// anyEdit draws one change of the list by owner i, whatever its right.
+// anyEdit makes a random change of the list as owner i, whether or not i is an authority.
 func (b *board) anyEdit(t *rapid.T, i int, roots []ID) {
 	whom := rapid.IntRange(0, len(b.ids)-1).Draw(t, "whom")
 	prefix := rapid.SampledFrom([]string{"", "app/", "app/x"}).Draw(t, "prefix")
@@ -113,7 +113,7 @@ func (b *board) anyEdit(t *rapid.T, i int, roots []ID) {
 	}
 }
 
-func TestTheAccessListIsAFunctionOfStateAlone(t *testing.T) {
+func TestAccessListDoesNotDependOnArrivalOrder(t *testing.T) {
 	checkMany(t, 1000, func(t *rapid.T) {
 		b := newBoard(5)
 		roots := b.ids[:rapid.IntRange(1, 2).Draw(t, "roots")]
@@ -125,7 +125,7 @@ func TestTheAccessListIsAFunctionOfStateAlone(t *testing.T) {
 				b.anyEdit(t, i, roots)
 			}
 		}
-		// Any order of arrival, with or without what came before, ends in one list.
+		// Fresh replicas get the same list in any order of arrival, without having seen the earlier versions.
 		var lists []*Access
 		for range 2 {
 			fresh := New(DefaultConfig(boardDomain))
@@ -144,8 +144,8 @@ func TestTheAccessListIsAFunctionOfStateAlone(t *testing.T) {
 	})
 }
 
-// requireAgreeable has the authorities agree: that changes nothing of who takes part and who writes, ends, and then each
-// authority's list alone says it all.
+// requireAgreeable applies Agree for each authority until none has anything to write. It checks that this terminates,
+// that it changes no member or writer, and that each authority's list alone then gives the merged list.
 func (b *board) requireAgreeable(t *rapid.T, roots []ID) {
 	before := b.states[0].Access(roots)
 	for round := 0; ; round++ {
@@ -165,7 +165,7 @@ func (b *board) requireAgreeable(t *rapid.T, roots []ID) {
 	}
 	after := b.states[0].Access(roots)
 	for _, id := range b.ids {
-		if before.Authority(id) == after.Authority(id) { // what one that the others have revoked meanwhile says counts no more
+		if before.Authority(id) == after.Authority(id) { // the entries of an authority that the others have revoked no longer count
 			require.Equal(t, before.Member(id), after.Member(id))
 		}
 	}
@@ -184,7 +184,7 @@ func (b *board) requireAgreeable(t *rapid.T, roots []ID) {
 	}
 }
 
-func TestOnlyAuthoritiesDecideWhoTakesPart(t *testing.T) {
+func TestOnlyAuthoritiesDecideMembership(t *testing.T) {
 	b := newBoard(4)
 	roots := b.ids[:1]
 	none := b.states[0].Access(roots)
@@ -207,10 +207,10 @@ func TestOnlyAuthoritiesDecideWhoTakesPart(t *testing.T) {
 	require.False(t, b.states[3].Access(roots).Member(b.ids[1]), "a tombstone revokes")
 }
 
-func TestAnAuthorityIsReplacedByOneThatItNames(t *testing.T) {
+func TestAuthorityCanBeReplacedByItsAppointee(t *testing.T) {
 	b := newBoard(4)
 	old, next, member, other := 0, 1, 2, 3
-	before, after := []ID{b.ids[old]}, []ID{b.ids[next]} // what the configuration of a node names
+	before, after := []ID{b.ids[old]}, []ID{b.ids[next]} // the configured authorities, before and after the change
 	require.NoError(t, b.grant(t, old, before, member, RoleMember))
 	require.NoError(t, b.grant(t, old, before, next, RoleAuthority))
 	b.sync(t)
@@ -221,7 +221,7 @@ func TestAnAuthorityIsReplacedByOneThatItNames(t *testing.T) {
 		}
 		b.sync(t)
 	}
-	for _, roots := range [][]ID{before, after} { // nodes of both configurations
+	for _, roots := range [][]ID{before, after} { // check nodes with either configuration
 		a := b.states[other].Access(roots)
 		require.Len(t, a.Authorities(), 2)
 		require.True(t, a.Member(b.ids[member]))
@@ -234,7 +234,7 @@ func TestAnAuthorityIsReplacedByOneThatItNames(t *testing.T) {
 	require.True(t, a.Member(b.ids[member]), "what the old one granted stands")
 }
 
-func TestANewGrantLeavesAnAuthorityOne(t *testing.T) {
+func TestMemberGrantDoesNotDemoteAnAuthority(t *testing.T) {
 	b := newBoard(2)
 	roots := b.ids[:1]
 	require.NoError(t, b.grant(t, 0, roots, 1, RoleAuthority))
@@ -245,7 +245,7 @@ func TestANewGrantLeavesAnAuthorityOne(t *testing.T) {
 	require.Equal(t, RoleMember, b.states[0].Access(roots).Role(b.ids[1]))
 }
 
-func TestARevokedWriterDoesNotComeBackAsOne(t *testing.T) {
+func TestReadmittedMemberDoesNotRegainWriteRights(t *testing.T) {
 	b := newBoard(3)
 	roots := b.ids[:1]
 	require.NoError(t, b.grant(t, 0, roots, 1, RoleMember))
@@ -261,7 +261,7 @@ func TestARevokedWriterDoesNotComeBackAsOne(t *testing.T) {
 	require.False(t, w.Allow(b.ids[2], "lab/x"), "nobody may, until somebody says who")
 }
 
-func TestANewGrantEndsForgetting(t *testing.T) {
+func TestNewGrantRemovesForgetRule(t *testing.T) {
 	b := newBoard(2)
 	roots := b.ids[:1]
 	require.NoError(t, b.grant(t, 0, roots, 1, RoleMember))
@@ -274,7 +274,7 @@ func TestANewGrantEndsForgetting(t *testing.T) {
 	require.False(t, b.states[0].Access(roots).Forgotten(b.ids[1], 1))
 }
 
-// A revocation that is older than tombstones are kept must stand against an authority that was away.
+// A revocation must outlast the tombstones' time to live if an authority that was away still holds the grant.
 func TestARevocationIsKeptWhileAnotherAuthorityGrants(t *testing.T) {
 	b := newBoard(3)
 	roots := b.ids[:2]
@@ -283,7 +283,7 @@ func TestARevocationIsKeptWhileAnotherAuthorityGrants(t *testing.T) {
 	require.NoError(t, b.revoke(t, 1, roots, 2))
 	later := uint64(testStart.Add(time.Hour).UnixMilli())
 	require.False(t, b.states[1].CanForget(b.ids[1], later))
-	var more []Mutation // though there are too many
+	var more []Mutation // the revocation must also survive the limit on the number of tombstones
 	for i := range maxTombstones + 10 {
 		more = append(more, Mutation{Key: keyName(i), Delete: true, Clock: 1})
 	}
@@ -311,7 +311,7 @@ func TestMalformedRulesGrantNothing(t *testing.T) {
 	require.True(t, a.Writers().Allow(b.ids[0], "x"))
 }
 
-// An entry of an access list grants something only in the one spelling that this package writes.
+// An entry of an access list grants something only in the canonical encoding that this package writes.
 func FuzzAccess(f *testing.F) {
 	f.Add(keyOf(memberPrefix, ID{0xab}), []byte(RoleAuthority))
 	f.Add(keyOf(forgetPrefix, ID{0xab}), make([]byte, 8))

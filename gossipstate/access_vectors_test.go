@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// The vectors in testdata/access.json are written by hand. One that comes out otherwise means that the protocol has changed.
+// The vectors in testdata/access.json are written by hand. A mismatch means that the protocol has changed.
 func TestAccessVectors(t *testing.T) {
 	b, err := os.ReadFile("testdata/access.json")
 	require.NoError(t, err)

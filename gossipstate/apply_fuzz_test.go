@@ -10,9 +10,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// FuzzApply takes the bytes of an update all the way into a replica that holds something: decode, verify, apply. A fuzzer
-// cannot sign, so the same update is tried as a hostile owner would sign it as well: once as it stands, and once with the
-// root, count and size that it leads to, so that whatever can be signed and verified is also applied.
+// FuzzApply decodes and verifies an update, and applies it to a replica that is not empty. The fuzzer cannot forge
+// signatures, so the test also signs the update as a malicious owner: once unchanged, and once with the matching root,
+// count and size, so that the update gets past verification.
 func FuzzApply(f *testing.F) {
 	honest, hostile := fuzzedOwners(f)
 	for _, a := range []*author{honest, hostile} {
@@ -44,7 +44,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// fuzzedOwners are two owners with everything in their past: keys that were set, replaced, deleted and forgotten.
+// fuzzedOwners returns two owners whose histories have set, replaced and deleted keys, and dropped tombstones.
 func fuzzedOwners(t tester) (honest, hostile *author) {
 	honest, hostile = newAuthor(1), newAuthor(2)
 	for _, a := range []*author{honest, hostile} {
@@ -57,13 +57,13 @@ func fuzzedOwners(t tester) (honest, hostile *author) {
 	return honest, hostile
 }
 
-// fuzzed is a replica under attack with its model.
+// fuzzed is the replica that receives the fuzzed updates, and its model.
 type fuzzed struct {
 	state *State
 	model *slowState
 }
 
-// newFuzzed holds all of the honest owner and an early state of the hostile one.
+// newFuzzed returns a replica with the honest owner's current state and an early state of the hostile one.
 func newFuzzed(t tester, honest, hostile *author) *fuzzed {
 	z := &fuzzed{New(DefaultConfig(testDomain)), newSlowState()}
 	for _, v := range honest.updates(t, wire.Want{}, wire.MaxFrame) {
@@ -79,13 +79,13 @@ func newFuzzed(t tester, honest, hostile *author) *fuzzed {
 	return z
 }
 
-// takeSigned is take for an update that its owner signs as it stands.
+// takeSigned signs u unchanged as a, and passes it to take.
 func (z *fuzzed) takeSigned(t tester, u Update, a *author, size int) {
 	u.Signed = wire.Sign(testDomain, &u.Digest, a.sign)
 	z.take(t, u, size)
 }
 
-// take verifies u, of size bytes, and applies it if it is good. What it costs to keep is no more than what came.
+// take verifies u and applies it if it is valid. It checks that u retains no more memory than its encoded size.
 func (z *fuzzed) take(t tester, u Update, size int) {
 	v, err := wire.Verify(testDomain, u)
 	if err != nil {
@@ -104,7 +104,7 @@ func (z *fuzzed) take(t tester, u Update, size int) {
 	require.LessOrEqual(t, z.state.stages.bytes, staged+kept)
 }
 
-// apply gives v to the replica and checks what came of it.
+// apply applies v to the replica, and checks the result against the model.
 func (z *fuzzed) apply(t tester, v *wire.Verified) {
 	want, next, matches := z.model.outcome(v.Update())
 	good := matches && int(v.Update().Digest.Entries) == len(next.entries) && v.Update().Digest.Bytes == uint64(sizeOf(next.entries))

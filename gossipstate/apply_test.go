@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestApplyFollowsItsTable(t *testing.T) {
+func TestApplyOutcomesMatchTheProtocolTable(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, set("a", "1"))                           // version 1
 	a.write(t, testStart, set("b", "1"))                           // version 2
@@ -45,8 +45,8 @@ func TestApplyFollowsItsTable(t *testing.T) {
 	}
 }
 
-func TestAForkEndsWithTheLargerRootEverywhere(t *testing.T) {
-	one, two := newAuthor(1), newAuthor(1) // the same key, twice
+func TestForkResolvesToTheLargerRootOnAllReplicas(t *testing.T) {
+	one, two := newAuthor(1), newAuthor(1) // two processes with the same key
 	one.write(t, testStart, set("a", "one"))
 	two.write(t, testStart, set("a", "two"))
 	x, y := New(DefaultConfig(testDomain)), New(DefaultConfig(testDomain))
@@ -57,7 +57,7 @@ func TestAForkEndsWithTheLargerRootEverywhere(t *testing.T) {
 	require.Equal(t, x.Fingerprint(), y.Fingerprint())
 }
 
-func TestAFollowUpOfAForkIsRefusedUntilASnapshotComes(t *testing.T) {
+func TestDeltaOnAnotherForkIsRefusedUntilASnapshotArrives(t *testing.T) {
 	one, two := newAuthor(1), newAuthor(1)
 	one.write(t, testStart, set("a", "one"))
 	two.write(t, testStart, set("a", "two"))
@@ -72,7 +72,7 @@ func TestAFollowUpOfAForkIsRefusedUntilASnapshotComes(t *testing.T) {
 	two.requireExact(t, replica)
 }
 
-func TestAnOwnerThatBeganAnewIsSentWhole(t *testing.T) {
+func TestOwnerThatRestartedEmptyIsSentAsASnapshot(t *testing.T) {
 	before, anew := newAuthor(1), newAuthor(1)
 	anew.self.Generation = 2
 	before.write(t, testStart, set("key", "before"))
@@ -88,7 +88,7 @@ func TestAnOwnerThatBeganAnewIsSentWhole(t *testing.T) {
 	require.Equal(t, "anew", read(replica, "key"))
 }
 
-func TestAnUpdateThatLiesAboutItsStateChangesNothing(t *testing.T) {
+func TestUpdateThatMismatchesItsDigestChangesNothing(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, set("a", "1"), set("b", "2"))
 	honest := a.updates(t, wire.Want{}, wire.MaxFrame)[0]
@@ -114,7 +114,7 @@ func TestAnUpdateThatLiesAboutItsStateChangesNothing(t *testing.T) {
 	}
 }
 
-func TestPartsBecomeVisibleTogetherAndInAnyFrameSize(t *testing.T) {
+func TestMultipartUpdateIsAtomicAtAnyFrameSize(t *testing.T) {
 	a := newAuthor(1)
 	var mutations []Mutation
 	for i := range 100 {
@@ -138,7 +138,7 @@ func TestPartsBecomeVisibleTogetherAndInAnyFrameSize(t *testing.T) {
 	a.requireExact(t, replica)
 }
 
-func TestPartsGoOnWhenTheOwnerMovesOnMeanwhile(t *testing.T) {
+func TestMultipartUpdateResumesAfterTheOwnerWritesAgain(t *testing.T) {
 	a := newAuthor(1)
 	for i := range 50 {
 		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 100)))
@@ -154,7 +154,7 @@ func TestPartsGoOnWhenTheOwnerMovesOnMeanwhile(t *testing.T) {
 	}
 	cursor := first[half-1].Update().Entries
 	last := cursor[len(cursor)-1]
-	for _, v := range second { // the answer of a peer that goes on behind the cursor
+	for _, v := range second { // simulate a peer that resumes after the cursor
 		u := *v.Update()
 		for len(u.Entries) > 0 && u.Entries[0].Compare(&last) <= 0 {
 			u.Entries = u.Entries[1:]
@@ -191,7 +191,7 @@ func TestStagedPartsAreBoundedAndExpire(t *testing.T) {
 	require.Empty(t, replica.stages.open)
 }
 
-func TestOnePeerCannotFillTheStageOfOthers(t *testing.T) {
+func TestOnePeerCannotEvictAnotherPeersStagedParts(t *testing.T) {
 	replica, hostile := New(DefaultConfig(testDomain)), newAuthor(99).self.ID
 	honest := newAuthor(1)
 	honest.write(t, testStart, bigMutations()...)
@@ -211,7 +211,7 @@ func TestOnePeerCannotFillTheStageOfOthers(t *testing.T) {
 	require.Contains(t, replica.stages.open, stageKey{honest.self.ID, honest.self.ID})
 }
 
-func TestAForeignPartDoesNotSpoilAnotherPeersUpdate(t *testing.T) {
+func TestForgedPartDoesNotCorruptAnotherPeersUpdate(t *testing.T) {
 	replica, hostile := New(DefaultConfig(testDomain)), newAuthor(99).self.ID
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)
@@ -230,7 +230,7 @@ func TestAForeignPartDoesNotSpoilAnotherPeersUpdate(t *testing.T) {
 	a.requireExact(t, replica)
 }
 
-// bigMutations fill an owner nearly to its limit of bytes.
+// bigMutations returns mutations that nearly fill an owner's quota of bytes.
 func bigMutations() []Mutation {
 	var big []Mutation
 	for i := range 15 {
@@ -239,7 +239,7 @@ func bigMutations() []Mutation {
 	return big
 }
 
-func TestAFullReplicaRefusesNewOwnersAndTakesNewsOfOld(t *testing.T) {
+func TestFullReplicaRefusesNewOwnersButUpdatesKnownOnes(t *testing.T) {
 	cfg := DefaultConfig(testDomain)
 	cfg.MaxOwners = 1
 	replica := New(cfg)
@@ -255,7 +255,7 @@ func TestAFullReplicaRefusesNewOwnersAndTakesNewsOfOld(t *testing.T) {
 	require.Equal(t, "2", read(replica, "a"))
 }
 
-func TestWritesAreRefusedBeforeAnyEffect(t *testing.T) {
+func TestInvalidWriteIsRefusedWithoutEffect(t *testing.T) {
 	for name, c := range map[string]struct {
 		mutation Mutation
 		want     string
@@ -279,7 +279,7 @@ func TestWritesAreRefusedBeforeAnyEffect(t *testing.T) {
 	}
 }
 
-func TestAnOwnersQuotaIsRefusedBeforeAnyEffect(t *testing.T) {
+func TestWriteOverQuotaIsRefusedWithoutEffect(t *testing.T) {
 	a := newAuthor(1)
 	var mutations []Mutation
 	for i := range wire.MaxEntries {
@@ -303,7 +303,7 @@ func TestAnOwnersQuotaIsRefusedBeforeAnyEffect(t *testing.T) {
 	require.Zero(t, b.state.Totals())
 }
 
-func TestAnExhaustedClockIsAnErrorNeverAWrap(t *testing.T) {
+func TestExhaustedClockFailsInsteadOfWrapping(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	a.write(t, testStart, set("key", "x"))
 	p, err := a.state.Prepare(a.self, []Mutation{set("key", "y")}, a.sign, testStart, 0)
@@ -365,7 +365,7 @@ func TestOwnedKeysHaveNoMergedView(t *testing.T) {
 	}
 }
 
-func TestARumorReachesBackAndAnnouncesWhatIsTooLarge(t *testing.T) {
+func TestRumorRepeatsRecentChangesAndOnlyAnnouncesLargeOnes(t *testing.T) {
 	a := newAuthor(1)
 	for i := range 5 {
 		a.write(t, testStart, set(keyName(i), "small"))
@@ -410,7 +410,7 @@ func TestManyTombstonesRaiseTheFloorEarly(t *testing.T) {
 	a.requireExact(t, replica)
 }
 
-func TestKeysThatGoTogetherAreToldInOrder(t *testing.T) {
+func TestDroppingAnOwnerEmitsEventsInKeyOrder(t *testing.T) {
 	a, reader := newAuthor(1), New(DefaultConfig(testDomain))
 	a.write(t, testStart, benchMutations(0, 100, 0)...)
 	a.snapshot(t, reader)

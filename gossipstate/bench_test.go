@@ -14,10 +14,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// The figures of the state, each as a ratio to a reference that is measured in the same loop. What is reported is the median
-// of all rounds, for a busy machine disturbs some of them.
+// These benchmarks report ratios to a reference operation that is measured in the same loop. They use the median of all
+// rounds, because a busy machine disturbs some rounds.
 
-// stopwatch keeps the times of what is measured in a loop beside other things, one for each round.
+// stopwatch records the duration of one part of a benchmark's loop in each round.
 type stopwatch []time.Duration
 
 func (w *stopwatch) time(f func()) {
@@ -26,16 +26,16 @@ func (w *stopwatch) time(f func()) {
 	*w = append(*w, time.Since(start))
 }
 
-// per is the median time of a round for each of the n that are done in it, in nanoseconds.
+// per returns the median duration of a round divided by its n operations, in nanoseconds.
 func (w stopwatch) per(n int) float64 {
 	slices.Sort(w)
 	return float64(w[len(w)/2].Nanoseconds()) / float64(n)
 }
 
-// benchKey is a shared key of 20 bytes.
+// benchKey returns a shared key of 20 bytes.
 func benchKey(i int) string { return fmt.Sprintf("settings/room/%06d", i) }
 
-// benchValue is a value of 32 bytes.
+// benchValue returns a value of 32 bytes.
 func benchValue(i, round int) []byte {
 	v := make([]byte, 32)
 	binary.BigEndian.PutUint64(v, uint64(i))
@@ -51,7 +51,7 @@ func benchMutations(first, n, round int) []Mutation {
 	return mutations
 }
 
-// benchAuthor is one that remembers nothing, not what it signed either.
+// benchAuthor returns an author that keeps no history and caches no signatures.
 func benchAuthor(i int) *author {
 	seed := make([]byte, ed25519.SeedSize)
 	binary.BigEndian.PutUint32(seed, uint32(i))
@@ -69,7 +69,7 @@ func benchWrite(b *testing.B, a *author, mutations ...Mutation) {
 	a.state.Install(p)
 }
 
-// received is u over the wire.
+// received encodes, decodes and verifies u, as a receiver does.
 func received(b *testing.B, u Update) wire.Verified {
 	b.Helper()
 	decoded, err := wire.UnmarshalUpdate(wire.MarshalUpdate(&u))
@@ -79,7 +79,7 @@ func received(b *testing.B, u Update) wire.Verified {
 	return v
 }
 
-// referee verifies one signature over a digest at a time: what every entry would cost that is signed by itself.
+// referee verifies a single signature. It is the baseline: the cost of an entry if each were signed separately.
 type referee struct {
 	message, signature []byte
 	public             ed25519.PublicKey
@@ -91,7 +91,7 @@ func newReferee(a *author, u *Update) referee {
 
 const (
 	refereeRounds = 16
-	refereeEvery  = 1000 // of the rounds of what is much faster than a signature
+	refereeEvery  = 1000 // rounds between two baseline measurements, for operations much faster than a signature
 )
 
 func (r referee) standard(b *testing.B) {
@@ -110,10 +110,10 @@ func (r referee) ours(b *testing.B, u *Update) {
 	}
 }
 
-// BenchmarkMerge takes in updates of 1,000 entries: signature, every key, value, leaf and node hashed, the root compared, the
-// merged view and its events. "new" is a snapshot of an owner that was not held, "changed" a delta that replaces every value
-// of one that was, "disjoint" one that adds as many keys as there were. x-ed25519 is how many times longer it takes to verify
-// one signature for each entry, with this module's verifier and with the standard library's.
+// BenchmarkMerge applies updates of 1,000 entries, including the signature check, all hashing, the merged view and its
+// events. "new" is a snapshot of an unknown owner, "changed" a delta that replaces every value, and "disjoint" a delta
+// that doubles the number of keys. x-ed25519 is how many times longer it would take to verify one signature per entry,
+// with this module's verifier and with the standard library's.
 func BenchmarkMerge(b *testing.B) {
 	const n = 1000
 	a := benchAuthor(1)
@@ -170,8 +170,8 @@ func benchmarkMerge(b *testing.B, a *author, base *wire.Verified, u Update) {
 	b.ReportMetric(standard.per(refereeRounds)/perEntry, "x-crypto/ed25519")
 }
 
-// BenchmarkOneChange is one changed entry in an owner of n: its leaf, its way up and the root. Without a signature:
-// x-crypto/ed25519 is how many times longer it takes to verify one.
+// BenchmarkOneChange measures rehashing the path from one changed entry to the root, in a tree of n entries. It
+// includes no signature; x-crypto/ed25519 is how many times longer it takes to verify one.
 func BenchmarkOneChange(b *testing.B) {
 	a := benchAuthor(1)
 	benchWrite(b, a, benchMutations(0, 1, 0)...)
@@ -198,8 +198,8 @@ func BenchmarkOneChange(b *testing.B) {
 	}
 }
 
-// BenchmarkOneRumor takes in, from an owner of n, rumors of one changed entry: verified and applied. x-signature is that over
-// the signature check alone, in the same loop.
+// BenchmarkOneRumor verifies and applies rumors that change one of an owner's n entries. x-signature is the ratio of
+// that time to the signature check alone.
 func BenchmarkOneRumor(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, wire.MaxEntries} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -229,7 +229,7 @@ func BenchmarkOneRumor(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				// The first to check a signature finds the caches cold: they take turns.
+				// Alternate the order, because the first signature check runs with cold caches.
 				if round%2 == 0 {
 					whole.time(take)
 					signature.time(check)
@@ -244,7 +244,7 @@ func BenchmarkOneRumor(b *testing.B) {
 	}
 }
 
-// benchRumor has a change its i-th key, and is the delta of that alone.
+// benchRumor changes the i-th key of a, and returns the delta with only that change.
 func benchRumor(b *testing.B, a *author, i, round int) Update {
 	b.Helper()
 	held, _, _ := a.state.Digest(a.self.ID)
@@ -255,8 +255,8 @@ func benchRumor(b *testing.B, a *author, i, round int) Update {
 	return u
 }
 
-// BenchmarkOneWrite is one write of an owner of n keys, a quarter of them tombstones that must stay: the change prepared,
-// signed and installed, and the rumor of it. x-sign is that over the signature alone, in the same loop.
+// BenchmarkOneWrite prepares, signs and installs one write, and builds its rumor. The owner has n keys, of which a
+// quarter are tombstones that must be kept. x-sign is the ratio of that time to the signature alone.
 func BenchmarkOneWrite(b *testing.B) {
 	for _, n := range []int{10, 100, 1000, wire.MaxEntries} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -294,12 +294,12 @@ func BenchmarkOneWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkMemory is what a State takes, the merged view included, in bytes of heap that stay after a collection. bytes/entry
-// is over those of key (20) and value (32), with everything that its owner costs; bytes/owner is that of an owner of one entry.
+// BenchmarkMemory measures the live heap of a State, including the merged view. bytes/entry is the overhead beyond the
+// key (20 bytes) and value (32), including the owner's share; bytes/owner is the cost of an owner with one entry.
 func BenchmarkMemory(b *testing.B) {
 	for _, c := range []struct {
 		owners, entries int
-		one             bool // each entry a commit of its own
+		one             bool // write each entry in a separate commit
 	}{{1000, 100, false}, {1000, 100, true}, {10000, 1, false}} {
 		name := fmt.Sprintf("%dx%d", c.owners, c.entries)
 		if c.one {
@@ -318,7 +318,8 @@ func BenchmarkMemory(b *testing.B) {
 	}
 }
 
-// benchState holds owners with so many entries each, of keys that all owners write: it took in what they sent, over the wire.
+// benchState returns a State that has received the given number of owners over the wire. All owners write the same
+// keys.
 func benchState(b *testing.B, owners, entries int, oneByOne bool) *State {
 	b.Helper()
 	s := New(DefaultConfig(testDomain))

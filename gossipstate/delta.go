@@ -47,7 +47,7 @@ func (s *State) SelectUpdates(want wire.Want, maxBytes int) (build func() []Upda
 	return func() []Update { return split(head, overhead, sortedEntries(found), maxBytes) }, bytes
 }
 
-// since is every entry with a version above from, in (version, key) order.
+// since returns every entry with a version above from, in (version, key) order.
 func (c *copyOf) since(from Version) []Entry {
 	found, _ := c.after(from, nil)
 	return sortedEntries(found)
@@ -143,8 +143,9 @@ func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 	return u, true
 }
 
-// recent is every entry above from, in (version, key) order: from is 0, or so far below published that the entries between the
-// two are more than reach. It looks back ever further, so that it takes time for what it finds and not for all that is held.
+// recent returns every entry above from, in (version, key) order. from is 0, or so far below published that the entries
+// between the two exceed reach. It searches backwards in growing steps, so its cost depends on the result, not on the
+// size of the copy.
 func (c *copyOf) recent(published Version) (from Version, entries []Entry) {
 	for back, near := Version(16), published; ; back, near = back*4, from {
 		from = 0
@@ -180,7 +181,7 @@ func (c *copyOf) beyondReach(from, to Version) bool {
 	return c.tree.entries > most && c.tree.top.countBetween(from, to, most) == most
 }
 
-// versionGroup is where the entries that share the last one's version begin.
+// versionGroup returns the index of the first entry that has the same version as the last one.
 func versionGroup(entries []Entry) int {
 	i := len(entries) - 1
 	for i > 0 && entries[i-1].Version == entries[i].Version {

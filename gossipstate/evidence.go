@@ -63,7 +63,7 @@ func Contradict(a, b *Digest) bool {
 	return a.Owner == b.Owner && a.Generation == b.Generation && a.Version == b.Version && *a != *b
 }
 
-// contradiction is the proof that u makes together with the held copy, nil when it makes none.
+// contradiction returns the proof of equivocation if u contradicts the held copy, and otherwise nil.
 func contradiction(held *copyOf, u *Update) *Equivocation {
 	if held == nil || !Contradict(&held.digest, &u.Digest) {
 		return nil
@@ -76,7 +76,7 @@ func contradiction(held *copyOf, u *Update) *Equivocation {
 // MaxEvidence proofs and evicts the oldest first. The zero Evidence is empty and ready to use. It is not safe for concurrent use.
 type Evidence struct {
 	proofs map[ID]Equivocation
-	order  []ID // of arrival
+	order  []ID // the owners in proofs, in order of arrival
 }
 
 // Add stores e as the proof against owner. isNew is false if there already was one. evicted is the owner whose proof was dropped to make

@@ -8,7 +8,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// twins are two processes with one key, each at version 1 of generation 1 with a state of its own.
+// twins returns two authors with the same key and different states, both at generation 1, version 1.
 func twins(t *testing.T) (smaller, larger *author) {
 	t.Helper()
 	one, two := newAuthor(1), newAuthor(1)
@@ -22,12 +22,12 @@ func twins(t *testing.T) (smaller, larger *author) {
 	return one, two
 }
 
-func TestApplyProvesAnEquivocationWhicheverSideItHolds(t *testing.T) {
+func TestApplyProvesEquivocationInEitherArrivalOrder(t *testing.T) {
 	smaller, larger := twins(t)
 	for _, c := range []struct {
 		what        string
 		first, then *author
-		previous    Version // of the update that brings the second
+		previous    Version // Update.Previous of the update from then
 		want        Outcome
 	}{
 		{"the larger root comes second", smaller, larger, 0, Applied},
@@ -57,8 +57,9 @@ func TestApplyProvesAnEquivocationWhicheverSideItHolds(t *testing.T) {
 	}
 }
 
-// Replicas keep the one they saw first, so they may never agree in what it says beside its root: that is worth a proof.
-func TestTwoDigestsOfOneRootContradictEachOtherInWhateverTheySay(t *testing.T) {
+// Replicas keep the digest that they saw first, so they might never agree on its other fields. That counts as
+// equivocation.
+func TestDigestsWithEqualRootsButDifferentFieldsAreEquivocation(t *testing.T) {
 	stays, leaves := newAuthor(1), newAuthor(1)
 	leaves.self.Status = wire.Leaving
 	for _, a := range []*author{stays, leaves} {
@@ -82,7 +83,7 @@ func TestTwoDigestsOfOneRootContradictEachOtherInWhateverTheySay(t *testing.T) {
 	}
 }
 
-func TestAnHonestHistoryProvesNothing(t *testing.T) {
+func TestHonestUpdatesYieldNoEquivocationProof(t *testing.T) {
 	a := newAuthor(1)
 	replica := New(DefaultConfig(testDomain))
 	for _, value := range []string{"1", "2"} {
@@ -95,7 +96,7 @@ func TestAnHonestHistoryProvesNothing(t *testing.T) {
 	require.Nil(t, a.snapshot(t, replica).Equivocation)
 }
 
-func TestAFalseAccusationDoesNotVerify(t *testing.T) {
+func TestForgedEquivocationProofFailsVerification(t *testing.T) {
 	smaller, larger := twins(t)
 	lost, lostSigned, _ := smaller.state.Digest(smaller.self.ID)
 	won, wonSigned, _ := larger.state.Digest(larger.self.ID)
@@ -156,7 +157,7 @@ func TestEvidenceKeepsTheFirstProofOfEachOwnerAndIsBounded(t *testing.T) {
 	require.Equal(t, id(1), v.Owners()[0])
 }
 
-func TestATombstoneIsKeptWhileItBeatsALiveEntryOfAnother(t *testing.T) {
+func TestTombstoneIsKeptWhileItHidesAnotherOwnersValue(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	b.write(t, testStart, set("k", "of b"))
 	b.snapshot(t, a.state)

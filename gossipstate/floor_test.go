@@ -47,7 +47,7 @@ func TestADeletionOutlastsAnyNumberOfLaterTombstones(t *testing.T) {
 	require.Greater(t, d.Floor, Version(30), "the floor has passed the version of the deletion")
 }
 
-func TestTombstonesThatHideNothingGiveWayToTheQuota(t *testing.T) {
+func TestUnneededTombstonesAreDroppedToMeetTheQuota(t *testing.T) {
 	for name, fill := range map[string][]Mutation{
 		"entries": batch(0, wire.MaxEntries, setX),
 		"bytes":   batch(1000, 1016, func(key string) Mutation { return Mutation{Key: key, Value: make([]byte, wire.MaxValue-len(key))} }),

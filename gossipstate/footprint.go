@@ -4,9 +4,10 @@ const (
 	// copyFootprint is the fixed memory cost of one owner on one topic, in bytes: its signed digest, and its entries in the sketches and
 	// the member table. Measured: 0.4 KiB here, 0.2 KiB in the sketches, and 1.2 KiB in the member table, which all topics share.
 	copyFootprint = 3 << 9
-	// strandCopies is how often the anchors of a long beat chain are held besides: as signed, decoded, and in the member table.
+	// strandCopies is how many extra copies of a long beat chain's anchors are held: signed, decoded, and in the member
+	// table.
 	strandCopies = 3
-	// entryFootprint is what an entry takes beside its key and value, in bytes. Measured: BenchmarkMemory.
+	// entryFootprint is the memory of an entry apart from its key and value, in bytes. Measured: BenchmarkMemory.
 	entryFootprint = 300
 )
 

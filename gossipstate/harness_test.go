@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// testing.T and rapid.T alike.
+// tester is implemented by both testing.T and rapid.T.
 type tester interface {
 	require.TestingT
 	Helper()
@@ -22,7 +22,7 @@ var (
 	testStart  = time.Unix(1_700_000_000, 0)
 )
 
-// author is an owner with its key and the replica on which it writes, beside the history of everything it ever signed.
+// author is an owner with its key, its own replica, and the history of all states that it has signed.
 type author struct {
 	self    Self
 	sign    wire.Signer
@@ -30,7 +30,7 @@ type author struct {
 	history map[moment]map[string]Entry
 }
 
-// moment is one digest of one owner. Roots tell apart what an owner of two minds signed.
+// moment identifies one digest of an owner. The root distinguishes the forks of an owner that equivocates.
 type moment struct {
 	generation Generation
 	version    Version
@@ -49,15 +49,15 @@ func newAuthor(seed byte) *author {
 	}
 }
 
-// Random schedules make the same keys, signatures and updates again and again. Each is computed once, for it would be nearly
-// all that they do.
+// Random schedules produce the same keys, signatures and updates repeatedly. They are cached, because computing them
+// would dominate the running time.
 var (
 	testKeys   = map[byte]ed25519.PrivateKey{}
 	signatures = map[signed][]byte{}
 	verified   = map[string]wire.Verified{}
 )
 
-const maxRemembered = 1 << 14 // signatures and updates; then all are forgotten
+const maxRemembered = 1 << 14 // limit of the caches, which are cleared when full
 
 type signed struct {
 	seed    byte
@@ -84,7 +84,7 @@ func signOnce(seed byte, key ed25519.PrivateKey, message []byte) []byte {
 	return signature
 }
 
-// write commits mutations and remembers the state they made.
+// write commits mutations, and records the resulting state in the history.
 func (a *author) write(t tester, now time.Time, mutations ...Mutation) Result {
 	t.Helper()
 	r, err := a.try(now, mutations...)
@@ -106,7 +106,7 @@ func (a *author) tryForgetting(now time.Time, forgetBefore uint64, mutations ...
 	return r, nil
 }
 
-// signed remembers what a signs.
+// signed records the state of p in a's history.
 func (a *author) signed(p *Pending) {
 	d, entries := p.Digest(), map[string]Entry{}
 	for _, e := range p.Entries() {
@@ -115,7 +115,7 @@ func (a *author) signed(p *Pending) {
 	a.history[momentOf(&d)] = entries
 }
 
-// entriesOf is a replica's copy of owner as a plain map.
+// entriesOf returns a replica's copy of owner as a plain map.
 func entriesOf(s *State, owner ID) map[string]Entry {
 	entries := map[string]Entry{}
 	for _, rec := range s.ListOwned(owner, "") {
@@ -124,7 +124,7 @@ func entriesOf(s *State, owner ID) map[string]Entry {
 	return entries
 }
 
-// updates is what brings a replica that holds want up to date, over the wire: encoded, decoded and verified.
+// updates returns the updates for a replica that holds want, after encoding, decoding and verifying them.
 func (a *author) updates(t tester, want wire.Want, maxBytes int) []wire.Verified {
 	t.Helper()
 	want.Owner = a.self.ID
@@ -154,7 +154,7 @@ func overWire(t tester, u Update) wire.Verified {
 	return v
 }
 
-// snapshot brings replica the whole copy of a.
+// snapshot applies a's complete state to replica.
 func (a *author) snapshot(t tester, replica *State) Result {
 	t.Helper()
 	var last Result
@@ -166,7 +166,7 @@ func (a *author) snapshot(t tester, replica *State) Result {
 	return last
 }
 
-// requireExact checks the one promise of Apply: what replica holds of a is exactly what a signed at that digest.
+// requireExact checks the invariant of Apply: replica's copy of a is exactly the state that a signed at that digest.
 func (a *author) requireExact(t tester, replica *State) {
 	t.Helper()
 	d, _, held := replica.Digest(a.self.ID)
@@ -180,12 +180,12 @@ func (a *author) requireExact(t tester, replica *State) {
 		"the copy is not the one that was signed")
 }
 
-// set is a mutation.
+// set returns a mutation that writes value under key.
 func set(key, value string) Mutation { return Mutation{Key: key, Value: []byte(value)} }
 
 func del(key string) Mutation { return Mutation{Key: key, Delete: true} }
 
-// read is the merged value of key, "" when it is absent.
+// read returns the merged value of key, or "" if it is absent.
 func read(s *State, key string) string {
 	if rec := s.Get(key); rec.Live() {
 		return string(rec.Entry.Value)

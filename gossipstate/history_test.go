@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// texts are the values of records, with their clocks: "3 teal", "4 deleted".
+// texts formats records as their clocks and values, such as "3 teal" or "4 deleted".
 func texts(records []Record) []string {
 	var all []string
 	for _, r := range records {
@@ -57,7 +57,7 @@ func TestReplacedAndDeletedValuesAreRemembered(t *testing.T) {
 	require.False(t, cut)
 }
 
-func TestAHistoryKeepsNothingButItsValues(t *testing.T) {
+func TestHistoryCopiesValuesInsteadOfRetainingBuffers(t *testing.T) {
 	h := NewHistory("main", 8, 1<<20)
 	came := []byte("teal, and all that came with it")
 	h.Take([]Event{{Key: "color", Old: Record{ID{1}, &Entry{Key: "color", Value: came[:4], Clock: 1}}}})
@@ -66,7 +66,7 @@ func TestAHistoryKeepsNothingButItsValues(t *testing.T) {
 	require.Equal(t, []string{"1 teal"}, texts(past))
 }
 
-func TestAKeyOfItsOwnersHasAHistoryForEach(t *testing.T) {
+func TestOwnedKeyHasASeparateHistoryPerOwner(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	h, reader := NewHistory("main", 8, 1<<20), New(DefaultConfig(testDomain))
 	for _, value := range []string{"1", "2"} {
@@ -84,7 +84,7 @@ func TestAKeyOfItsOwnersHasAHistoryForEach(t *testing.T) {
 	require.Equal(t, 2, h.Len())
 }
 
-func TestAValueThatLostIsRemembered(t *testing.T) {
+func TestHistoryKeepsTheLoserOfAConflict(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	low, high := a, b
 	if a.self.ID.Compare(b.self.ID) > 0 {
@@ -103,7 +103,7 @@ func TestAValueThatLostIsRemembered(t *testing.T) {
 	require.Equal(t, low.self.ID, versions[1].Owner)
 }
 
-func TestAHistorySaysWhenItWasCut(t *testing.T) {
+func TestHistoryReportsTruncation(t *testing.T) {
 	put := func(key string, clock Clock, size int) []Event {
 		old := &Entry{Key: key, Clock: clock, Version: Version(clock), Value: make([]byte, size)}
 		return []Event{{Kind: EventPut, Key: key, Old: Record{ID{1}, old}, New: Record{ID{1}, &Entry{Key: key, Clock: clock + 1}}}}
@@ -156,7 +156,7 @@ func TestAForgottenOwnerLeavesNoHistory(t *testing.T) {
 	require.Zero(t, h.Bytes())
 }
 
-// Property: a History holds exactly the newest values of a key that a slow model, which keeps all, would keep.
+// A History holds exactly the newest values of each key, as computed by a model that keeps all values.
 func TestAHistoryEqualsASlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		perKey, maxBytes := rapid.IntRange(1, 4).Draw(t, "per key"), rapid.IntRange(400, 4000).Draw(t, "bytes")
@@ -215,7 +215,7 @@ func TestAHistoryEqualsASlowModel(t *testing.T) {
 	})
 }
 
-// lostOf are the lost events among all, as "red to teal".
+// lostOf formats the EventLost events, such as "red to teal".
 func lostOf(events []Event) []string {
 	var all []string
 	for _, e := range events {
@@ -230,7 +230,7 @@ func lostOf(events []Event) []string {
 	return all
 }
 
-func TestALossThatItsWinnerNeedNotKnowIsTold(t *testing.T) {
+func TestConcurrentWriteThatLosesEmitsEventLost(t *testing.T) {
 	low, high := newAuthor(1), newAuthor(2)
 	if low.self.ID.Compare(high.self.ID) > 0 {
 		low, high = high, low
@@ -290,7 +290,7 @@ func TestALossThatItsWinnerNeedNotKnowIsTold(t *testing.T) {
 	}
 }
 
-func TestALossIsToldOnce(t *testing.T) {
+func TestEventLostIsEmittedOnlyOnce(t *testing.T) {
 	low, high := newAuthor(1), newAuthor(2)
 	if low.self.ID.Compare(high.self.ID) > 0 {
 		low, high = high, low
@@ -308,7 +308,7 @@ func TestALossIsToldOnce(t *testing.T) {
 	require.Equal(t, "teal", read(reader, "k"))
 }
 
-// BenchmarkHistory measures what one more remembered value takes.
+// BenchmarkHistory measures the cost of recording one more value.
 func BenchmarkHistory(b *testing.B) {
 	for _, size := range []int{32, 1024} {
 		b.Run(fmt.Sprintf("%d bytes", size), func(b *testing.B) {

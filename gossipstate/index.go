@@ -12,15 +12,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// merged finds the leaves of all owners under a shared key. The winner is found by looking at all: writers of one key are
-// few.
+// merged indexes the leaves of all owners by shared key. It finds the winner by comparing all of them, because a key
+// has few writers.
 //
 // It is a hash table whose buckets are linked lists through the leaves themselves. That costs 16 bytes per leaf, a third of what a map
 // of slices takes. It grows by one bucket at a time (linear hashing), so that no write has to move every leaf. The leaves' prefixes are
 // mixed with a random seed, so that an attacker cannot choose keys that share a bucket. The seed affects no result, because all output
 // is sorted.
 type merged struct {
-	allowed *Writers // leaves of others are in hidden
+	allowed *Writers // the leaves of owners that may not write their key are in hidden
 	hidden  *merged  // nil until there are rules
 	expiry  expiry   // not used in hidden
 	seed    [2]uint64
@@ -41,7 +41,7 @@ type merged struct {
 // type from an exported one compiles all its methods again. An interface with methods would make the keys of all lookups escape.
 func pinsOf(m *merged) *btree.Map[string, Record] { return m.pins.(*btree.Map[string, Record]) }
 
-// minShrink is how many buckets are worth giving back: 8 KiB.
+// minShrink is the smallest number of buckets that is worth freeing: 8 KiB.
 const minShrink = 1024
 
 func newMerged() merged {
@@ -52,7 +52,7 @@ func newMerged() merged {
 	}
 }
 
-// beats is Record.beats for leaves; nil is no entry.
+// beats is Record.beats for leaves. Any leaf beats nil.
 func (l *leaf) beats(other *leaf) bool { return other == nil || l.record().beats(other.record()) }
 
 func (l *leaf) sameKey(other *leaf) bool {
@@ -67,11 +67,11 @@ func better(a, b *leaf) *leaf {
 	return b
 }
 
-// bucket is the place of the bucket for keys with that prefix. It is wyhash's way to mix two numbers.
+// bucket returns the index of the bucket for keys with that prefix. It mixes in the seed as wyhash does.
 func (m *merged) bucket(prefix uint64) int {
 	high, low := bits.Mul64(prefix^m.seed[0], m.seed[1])
 	hash := high ^ low
-	full := bits.Len(uint(len(m.buckets))) - 1 // buckets at and above 1<<full are those that were split in this round
+	full := bits.Len(uint(len(m.buckets))) - 1 // buckets from 1<<full on were created by splits in this round
 	if i := int(hash & (2<<full - 1)); i < len(m.buckets) {
 		return i
 	}
@@ -101,7 +101,7 @@ func (m *merged) shrink() {
 	}
 }
 
-// refill moves all leaves to as many buckets as n leaves need.
+// refill rehashes all leaves into a table sized for n leaves.
 func (m *merged) refill(n int) {
 	old := m.buckets
 	m.buckets = make([]*leaf, max(1, n))
@@ -110,7 +110,7 @@ func (m *merged) refill(n int) {
 	}
 }
 
-// clear takes all leaves out, hidden ones too, to be filed again: as many as there were.
+// clear empties the buckets, including the hidden ones, and sizes them for the same leaves to be inserted again.
 func (m *merged) clear() {
 	m.buckets = make([]*leaf, max(1, m.leaves))
 	if m.hidden != nil {
@@ -118,7 +118,7 @@ func (m *merged) clear() {
 	}
 }
 
-// file puts l, and all that hang on it, into their buckets.
+// file inserts each leaf of the list that starts at l into its bucket.
 func (m *merged) file(l *leaf) {
 	for l != nil {
 		next := l.next
@@ -128,8 +128,8 @@ func (m *merged) file(l *leaf) {
 	}
 }
 
-// swap puts next in the place of before, a leaf of the same owner under the same key; nil: there was none, or there is to be
-// none, but not both. It returns the best of the other owners' leaves under that key, or nil.
+// swap replaces before by next, a leaf of the same owner and key. before is nil for an insertion, and next for a
+// removal. It returns the best of the other owners' leaves under that key, or nil.
 func (m *merged) swap(before, next *leaf) (rival *leaf) {
 	like := cmp.Or(next, before)
 	bucket := &m.buckets[m.bucket(like.prefix)]
@@ -157,7 +157,7 @@ func (m *merged) swap(before, next *leaf) (rival *leaf) {
 	return rival
 }
 
-// of are the leaves of all owners under key, in no order.
+// of yields the leaves of all owners under key, in no particular order.
 func (m *merged) of(key string) iter.Seq[*leaf] {
 	return func(yield func(*leaf) bool) {
 		hash := wire.KeyHash(key)
@@ -179,7 +179,7 @@ func (m *merged) hasRival(l *leaf) bool {
 	return false
 }
 
-// winner is the best entry under key; the zero Record when there is none.
+// winner returns the winning entry under key, or the zero Record if there is none.
 func (m *merged) winner(key string) Record {
 	var best *leaf
 	for l := range m.of(key) {
@@ -194,8 +194,8 @@ func (m *merged) winner(key string) Record {
 // could exhaust its clock.
 const maxHidden Clock = math.MaxInt64
 
-// hiddenClock is the highest clock of the hidden entries under key, 0 when there are none. They count again when the rules change,
-// and must not beat what is written now.
+// hiddenClock returns the highest clock of the hidden entries under key, or 0. A new write must exceed it, because a
+// change of the rules can make those entries visible again.
 func (m *merged) hiddenClock(key string) (highest Clock) {
 	if m.hidden == nil {
 		return 0
@@ -208,7 +208,7 @@ func (m *merged) hiddenClock(key string) (highest Clock) {
 	return highest
 }
 
-// writers are the entries of all owners under key, in no order.
+// writers returns the entries of all owners under key, in no particular order.
 func (m *merged) writers(key string) []Record {
 	var all []Record
 	for l := range m.of(key) {

@@ -11,13 +11,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// sharedKey names what one owner has under one key.
+// sharedKey identifies one owner's entry under one key.
 type sharedKey struct {
 	key   string
 	owner ID
 }
 
-func TestTheIndexOfSharedKeysIsItsSlowModel(t *testing.T) {
+func TestSharedKeyIndexMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newMerged()
 		model := map[sharedKey]*leaf{}
@@ -51,7 +51,7 @@ func TestTheIndexOfSharedKeysIsItsSlowModel(t *testing.T) {
 	})
 }
 
-func TestTheIndexGivesRoomBack(t *testing.T) {
+func TestIndexShrinksAfterRemovals(t *testing.T) {
 	s := New(DefaultConfig(testDomain))
 	small, large := newAuthor(1), newAuthor(2)
 	small.write(t, testStart, set("color", "teal"))
@@ -66,7 +66,7 @@ func TestTheIndexGivesRoomBack(t *testing.T) {
 	require.Equal(t, "teal", string(s.Get("color").Entry.Value))
 }
 
-func TestAStateGivesTheRoomOfDroppedOwnersBack(t *testing.T) {
+func TestStateFreesTheMemoryOfDroppedOwners(t *testing.T) {
 	s := New(DefaultConfig(testDomain))
 	a := newAuthor(1)
 	a.write(t, testStart, set("color", "teal"))
@@ -85,7 +85,7 @@ func TestAStateGivesTheRoomOfDroppedOwnersBack(t *testing.T) {
 	a.requireExact(t, s)
 }
 
-func TestAStateThatShrinksLetsGoOfThePagesOfSmallValues(t *testing.T) {
+func TestShrinkReleasesThePagesOfSmallValues(t *testing.T) {
 	s := New(DefaultConfig(testDomain))
 	a := newAuthor(1)
 	a.write(t, testStart, set("color", "teal"))

@@ -13,7 +13,7 @@ import (
 
 var largeDomain = wire.Domain{Network: testDomain.Network, Topic: testDomain.Topic, Large: true}
 
-// newLargeAuthor has n keys, written in one commit, in a domain with the large limits.
+// newLargeAuthor returns an author with n keys, written in one commit, in a domain with the large limits.
 func newLargeAuthor(t tester, seed byte, n int) *author {
 	a := newAuthor(seed)
 	a.state = New(DefaultConfig(largeDomain))
@@ -101,7 +101,7 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-func TestSmallJobsDoNotGrowWithTheState(t *testing.T) {
+func TestAllocationsOfSmallOperationsDoNotGrowWithTheState(t *testing.T) {
 	cost := func(keys int) map[string]uint64 {
 		a, gone := newLargeAuthor(t, 1, keys), newLargeAuthor(t, 2, 0)
 		theirs := batch(0, keys/4, func(key string) Mutation { return setX("theirs/" + key) })

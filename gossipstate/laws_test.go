@@ -15,11 +15,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// schedules is how many schedules each run of the tests plays: with them, each of the broken cores that it was tried on is
-// found. -rapid.checks on the command line still counts.
+// schedules is how many random schedules a test runs. That was enough to find each of the deliberate bugs that were
+// tried. -rapid.checks on the command line overrides it.
 const schedules = 10_000
 
-// checkMany is rapid.Check with that many checks, or as many as the command line says.
+// checkMany is rapid.Check with the given number of checks, unless the command line sets another.
 func checkMany(t *testing.T, checks int, prop func(*rapid.T)) {
 	t.Helper()
 	f := flag.Lookup("rapid.checks")
@@ -30,7 +30,7 @@ func checkMany(t *testing.T, checks int, prop func(*rapid.T)) {
 	rapid.Check(t, prop)
 }
 
-func TestAnyScheduleObeysTheLaws(t *testing.T) {
+func TestRandomSchedulesObeyTheMergeLaws(t *testing.T) {
 	checkMany(t, schedules, func(t *rapid.T) { anySchedule(t) })
 }
 
@@ -44,8 +44,7 @@ func anySchedule(t *rapid.T) {
 	s.requireConverges(t)
 }
 
-// requireMergeLaws checks that taking in all of another replica's copies is a merge: in any order, in any grouping, and
-// any number of times the same.
+// requireMergeLaws checks that merging replicas is commutative, associative and idempotent.
 func (s *schedule) requireMergeLaws(t *rapid.T) {
 	a, b, c := s.any(t).state, s.any(t).state, s.any(t).state
 	ab := merge(t, a, b)
@@ -55,7 +54,7 @@ func (s *schedule) requireMergeLaws(t *rapid.T) {
 	requireMerged(t, merge(t, a, a), a, "idempotent")
 }
 
-// merge is a new replica that has taken in all of the others' copies, one replica after the other.
+// merge returns a new replica to which all copies of states have been applied, in order.
 func merge(t tester, states ...*State) *State {
 	t.Helper()
 	merged := New(DefaultConfig(testDomain))
@@ -77,8 +76,8 @@ func requireMerged(t tester, a, b *State, law string) {
 	requireRecords(t, a.List(""), b.List(""))
 }
 
-// requireConverges heals the network and has all replicas sync once with all: the largest digest of each owner is then
-// everywhere, nothing that it deleted can be read, and nothing is left to send.
+// requireConverges heals the network and syncs all replicas. It checks that each then has the newest digest of every
+// owner, that no deleted key is readable, and that nothing is left to send.
 func (s *schedule) requireConverges(t *rapid.T) {
 	largest := map[ID]Digest{}
 	for _, r := range s.replicas {
@@ -90,7 +89,7 @@ func (s *schedule) requireConverges(t *rapid.T) {
 	}
 	s.heal()
 	size := s.frame(t)
-	for range 2 { // all to the first, and back
+	for range 2 { // the first round collects everything at replica 0, and the second distributes it
 		for _, r := range s.replicas[1:] {
 			s.sync(t, s.replicas[0], r, 1<<20, size)
 		}
@@ -107,7 +106,7 @@ func (s *schedule) requireConverges(t *rapid.T) {
 	}
 }
 
-// requireDeleted checks that no key can be read of owner which it has not live at digest d.
+// requireDeleted checks that r shows no key of owner that is deleted or absent in the state with digest d.
 func (s *schedule) requireDeleted(t *rapid.T, r *replica, owner ID, d *Digest) {
 	signed := s.historyOf(owner)[momentOf(d)]
 	for _, state := range s.historyOf(owner) {
@@ -119,8 +118,8 @@ func (s *schedule) requireDeleted(t *rapid.T, r *replica, owner ID, d *Digest) {
 	}
 }
 
-// A rumor need not repeat what came before the tombstone that it does not carry.
-func TestADeltaAboveAForgottenTombstoneIsAGap(t *testing.T) {
+// A rumor may omit a dropped tombstone. A replica that has missed the tombstone must then see a gap.
+func TestDeltaThatSkipsADroppedTombstoneIsAGap(t *testing.T) {
 	a, away := newAuthor(1), New(DefaultConfig(testDomain))
 	a.write(t, testStart, set("large", strings.Repeat("x", reach))) // version 1
 	a.write(t, testStart, set("color", "teal"))                     // version 2

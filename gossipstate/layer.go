@@ -34,8 +34,8 @@ func CheckName(what, name string) error {
 	return nil
 }
 
-// Internal reports whether key is written by p2pnode itself for work or for a layer. Such keys change often, and nobody goes back to
-// their old values.
+// Internal reports whether key is written by p2pnode itself for work or for a layer. Such keys change often, and are
+// never reverted to old values.
 func Internal(key string) bool {
 	return strings.HasPrefix(key, WorkPrefix) || strings.HasPrefix(key, LayerPrefix)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheNamesOfLayers(t *testing.T) {
+func TestCheckNameRejectsInvalidLayerNames(t *testing.T) {
 	for _, name := range []string{"a", "deploy.v2_eu-1", ".hidden", strings.Repeat("x", 64)} {
 		require.NoError(t, CheckName("ring", name))
 	}

@@ -72,11 +72,11 @@ type Event struct {
 	Old, New Record // Old is the previous or losing value; for EventDelete, New is the tombstone, if any
 }
 
-// change notes that before, owner's leaf under one key, is next now (nil: none) and appends what a reader sees of that.
+// change replaces owner's leaf before by next, either of which may be nil, and appends the events that readers see.
 func (m *merged) change(events []Event, topic string, owner *ID, before, next *leaf) []Event {
 	like := cmp.Or(next, before)
 	if like == nil {
-		return events // it came and went within one update
+		return events // the key was added and removed within one update
 	}
 	m.expiry.track(*owner, next.content())
 	key := like.entry.Key
@@ -129,14 +129,14 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	return appendChange(events, key, cmp.Or(m.expiry.visible(oldPin), old), cmp.Or(m.expiry.visible(pin), winner))
 }
 
-// refresh has the view refer to next, which says the same as before, the leaf that it takes the place of.
+// refresh replaces the leaf before by next, which has the same contents, in the merged view.
 func (m *merged) refresh(topic string, before, next *leaf) {
 	if in := m.place(topic, next); in != nil {
 		in.swap(before, next)
 	}
 }
 
-// place is where l belongs: among the leaves that are seen or the hidden ones, or nil when its key is its owner's alone.
+// place returns the index in which l belongs, the visible or the hidden one. It returns nil if l's key is not shared.
 func (m *merged) place(topic string, l *leaf) *merged {
 	switch {
 	case !Shared(topic, l.entry.Key):

@@ -15,12 +15,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slowState is a replica by the words of the protocol alone: maps, no tree, no index, everything recomputed from scratch
-// whenever it is asked for. State must equal it after every step.
+// slowState is a direct implementation of the protocol, with plain maps and no tree or index. It recomputes every
+// answer from scratch. State must equal it after every step.
 type slowState struct {
 	copies map[ID]slowCopy
 	parts  map[ID]Digest       // the newest digest among the staged parts of each owner
-	seen   map[eventKey]string // what a reader knows who replays the events
+	seen   map[eventKey]string // the view of a reader that replays the events
 
 	dropped      Clock // created keys start above it
 	droppedOwned Clock // created owned keys start above it too
@@ -32,7 +32,7 @@ type slowCopy struct {
 	entries map[string]Entry
 }
 
-// eventKey names what a reader sees: a shared key, or a key of one owner.
+// eventKey identifies a key as readers see it: a shared key, or one owner's owned key.
 type eventKey struct {
 	owner ID // zero for a shared key
 	key   string
@@ -42,15 +42,15 @@ func newSlowState() *slowState {
 	return &slowState{copies: map[ID]slowCopy{}, parts: map[ID]Digest{}, seen: map[eventKey]string{}}
 }
 
-// slowOrder is the order of one owner's digests.
+// slowOrder compares two digests of one owner.
 func slowOrder(a, b *Digest) int {
 	return cmp.Or(
 		cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Version, b.Version), bytes.Compare(a.Root[:], b.Root[:]),
 	)
 }
 
-// outcome is what an update must do by the table of the protocol: the first row that fits. next is the copy that the
-// entries of u lead to, when the outcome is Applied or, for want of the signed root, an error.
+// outcome returns the result of u according to the first matching row of the protocol's table. next is the copy that
+// u's entries produce, if the outcome is Applied or the root does not match.
 func (m *slowState) outcome(u *Update) (o Outcome, next slowCopy, matches bool) {
 	held, holds := m.copies[u.Digest.Owner]
 	switch {
@@ -72,7 +72,7 @@ func (m *slowState) outcome(u *Update) (o Outcome, next slowCopy, matches bool) 
 	return Applied, next, slowRoot(next.entries) == u.Digest.Root
 }
 
-// winner is the entry of a shared key in the merged view: the highest clock, then the highest owner.
+// winner returns the entry of a shared key in the merged view: that with the highest clock, then the highest owner.
 func (m *slowState) winner(key string) Record {
 	var best Record
 	for owner, c := range m.copies {
@@ -88,7 +88,7 @@ func slowShared(key string) bool {
 	return !strings.HasPrefix(key, "~/") && !strings.HasPrefix(key, "work/")
 }
 
-// list is everything that a reader sees, tombstones included, by key, then owner.
+// list returns all entries of the merged view, including tombstones, sorted by key and then by owner.
 func (m *slowState) list() []Record {
 	var all []Record
 	listed := map[string]bool{}
@@ -137,7 +137,7 @@ func (m *slowState) fingerprint() [32]byte {
 	return sha256.Sum256(all)
 }
 
-// requireSame is require.Equal for what can be compared without reflection, which would be most of what schedules cost.
+// requireSame is require.Equal for comparable types. It avoids reflection, which would dominate the running time.
 func requireSame[T comparable](t tester, want, got T, what ...any) {
 	if want != got {
 		t.Helper()
@@ -194,7 +194,7 @@ func eventName(owner ID, key string) eventKey {
 	return eventKey{owner, key}
 }
 
-// replace makes next the copy of owner, nil entries: none, and checks what the change reported.
+// replace makes next the copy of owner, or drops the copy if next.entries is nil. It checks the reported Result.
 func (m *slowState) replace(t tester, owner ID, next slowCopy, r *Result) {
 	before := m.copies[owner]
 	requireSame(t, before.digest, r.Old)
@@ -251,9 +251,9 @@ func (m *slowState) hasParts(owner ID) bool {
 	return staged
 }
 
-// losers are the entries whose loss is told when the copy of owner becomes next: its own live entry under a shared key that
-// did not win, or the winner that it beat with the same clock. Of one that an owner of two minds put in the place of another
-// with the same clock it may be told again: those are in maybe.
+// losers returns the entries for which EventLost is expected when the copy of owner becomes next: owner's live entry
+// under a shared key if it did not win, or the former winner that it beat with the same clock. maybe has the keys whose
+// event may be repeated, because an equivocating owner replaced an entry by another with the same clock.
 func (m *slowState) losers(owner ID, next slowCopy) (losers map[string]ID, maybe map[string]bool) {
 	after := &slowState{copies: maps.Clone(m.copies)}
 	after.copies[owner] = next
@@ -300,7 +300,7 @@ func (m *slowState) hasValue(owner ID, entries map[string]Entry, key string) boo
 	return view.winner(key).Live()
 }
 
-// replay has the reader follow events.
+// replay applies events to the reader's view.
 func (m *slowState) replay(t tester, events []Event) {
 	for _, e := range events {
 		switch e.Kind {
@@ -320,8 +320,8 @@ func (m *slowState) replay(t tester, events []Event) {
 	}
 }
 
-// requireWritten checks a change of an owner's own namespace against what was asked for: before is what it held, forgets the
-// time before which tombstones may go.
+// requireWritten checks a change of an owner's own namespace against the requested mutations. Tombstones older than
+// forgetBefore may be dropped.
 func (m *slowState) requireWritten(t tester, owner ID, mutations []Mutation, p *Pending, forgetBefore uint64, now time.Time) slowCopy {
 	before, d := m.copies[owner], p.Digest()
 	requireSame(t, before.digest.Version+1, d.Version)
@@ -369,7 +369,8 @@ func (m *slowState) requireWritten(t tester, owner ID, mutations []Mutation, p *
 	return next
 }
 
-// requireFloor checks that a floor takes tombstones that may go, and all of them up to the first that may not.
+// requireFloor checks that the floor drops only tombstones that may be dropped, and all of those before the first that
+// must stay.
 func (m *slowState) requireFloor(t tester, owner ID, want map[string]Entry, next slowCopy, forgetBefore uint64) {
 	t.Helper()
 	must := next.digest.Version + 1 // first version with a tombstone that must stay

@@ -153,7 +153,7 @@ func (s *State) finish(p *Pending, sign wire.Signer, forgetBefore uint64) (*Pend
 	return p, nil
 }
 
-// put puts e into the pending tree; of two changes of one key the later stands.
+// put adds e to the pending tree, replacing any earlier change of the same key.
 func (p *Pending) put(e Entry, h *wire.Hasher) {
 	var sw swap
 	p.next.tree, sw = p.next.tree.put(p.next.owner, e, h)
@@ -190,14 +190,14 @@ func (p *Pending) dropSuperseded() {
 	slices.Reverse(p.changed)
 }
 
-// entryFor is the entry that m makes of its key.
+// entryFor returns the entry that results from applying m to its key.
 func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now time.Time) (Entry, error) {
 	if err := checkKey(m); err != nil {
 		return Entry{}, err
 	}
 	mine := Record{self.ID, t.get(m.Key)}
 	winner := mine
-	var highest Clock // under the key
+	var highest Clock // the highest clock under the key
 	if Shared(s.cfg.Domain.Topic, m.Key) {
 		winner, highest = s.replacedBy(m.Key, mine, version)
 	}

@@ -32,7 +32,7 @@ func (s *State) Prove(owner ID, key string) (p Proof, ok bool) {
 	return Proof{Signed: c.signed, Entry: *e, Path: c.tree.path(wire.KeyHash(key))}, true
 }
 
-// path is the way from the leaf of key, which must be there, to the top.
+// path returns the steps from the leaf of key, which must exist, up to the root.
 func (t *tree) path(key [32]byte) []ProofStep {
 	var down []ProofStep
 	for c := t.top; c.inner != nil; {
@@ -71,7 +71,7 @@ func (p *Proof) Verify(domain wire.Domain) (Digest, error) {
 	return digest, nil
 }
 
-// root is where the path leads.
+// root computes the Merkle root from the entry and its path.
 func (p *Proof) root() (Root, error) {
 	key := wire.KeyHash(p.Entry.Key)
 	hash := wire.LeafHash(key, &p.Entry)

@@ -32,7 +32,7 @@ func TestEveryEntryCanBeProvedFromTheSignedDigest(t *testing.T) {
 	})
 }
 
-func TestAProofOfAnythingElseIsRefused(t *testing.T) {
+func TestAlteredProofIsRejected(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	for i := range 20 {
 		a.write(t, testStart, set(keyName(i), "value"))

@@ -10,14 +10,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// keyBits is the number of bits of a key hash: the first difference of two equal ones.
+// keyBits is the number of bits in a key hash. As a bit position it means that two hashes are equal.
 const keyBits = 256
 
 func keyBit(key *[32]byte, bit uint8) bool { return key[bit>>3]&(0x80>>(bit&7)) != 0 }
 
 func keyPrefix(key *[32]byte) uint64 { return binary.BigEndian.Uint64(key[:8]) }
 
-// firstDifference is the first bit in which a and b differ, or keyBits.
+// firstDifference returns the first bit in which a and b differ, or keyBits.
 func firstDifference(a, b *[32]byte) int {
 	for i := 0; i < len(a); i += 8 {
 		if x := binary.BigEndian.Uint64(a[i:]) ^ binary.BigEndian.Uint64(b[i:]); x != 0 {
@@ -27,10 +27,10 @@ func firstDifference(a, b *[32]byte) int {
 	return keyBits
 }
 
-// swap is what one put did: after is the new leaf, before the one of the same key that it took the place of, or nil.
+// swap records one insertion: after is the new leaf, and before is the leaf that it replaced, or nil.
 type swap struct{ before, after *leaf }
 
-// put is t with e of owner in it.
+// put returns t with owner's entry e inserted.
 func (t tree) put(owner *ID, e Entry, h *wire.Hasher) (tree, swap) {
 	hashes := [1]wire.EntryHash{h.Entry(&e)}
 	l := &leaf{hash: hashes[0].Leaf, prefix: keyPrefix(&hashes[0].Key), entry: e, owner: owner}
@@ -39,8 +39,8 @@ func (t tree) put(owner *ID, e Entry, h *wire.Hasher) (tree, swap) {
 	return t, swaps[0]
 }
 
-// putAll is t with the entries of owner in it; of two under one key the later. swaps has one element for each entry, zero for
-// those that a later one took the place of.
+// putAll returns t with owner's entries inserted. If a key occurs twice, the later entry wins. swaps has one element
+// for each entry, which is zero if a later entry replaced it.
 func (t tree) putAll(owner *ID, entries []Entry, hashes []wire.EntryHash) (_ tree, swaps []swap) {
 	swaps = make([]swap, len(entries))
 	m := maker{hashes: hashes, swaps: swaps}
@@ -58,7 +58,7 @@ func (t tree) putAll(owner *ID, entries []Entry, hashes []wire.EntryHash) (_ tre
 	return t, swaps
 }
 
-// merge takes puts into t. They are sorted by key hash, and no two have the same.
+// merge inserts puts into t. They must be sorted by key hash, without duplicates.
 func (t *tree) merge(m *maker, puts []put) {
 	switch {
 	case len(puts) == 0:
@@ -74,16 +74,16 @@ func (t *tree) merge(m *maker, puts []put) {
 	}
 }
 
-// put is a leaf on its way into a tree: the place of its entry in the update, and what it is sorted by.
+// put is a leaf to be inserted: its sort key, and the index of its entry in the update.
 type put struct {
 	prefix uint64 // as in leaf
 	at     int
 }
 
-// maker makes the nodes of one change of a tree.
+// maker creates the nodes for one change of a tree.
 type maker struct {
-	hashes []wire.EntryHash // of the entries
-	swaps  []swap           // of the entries: before is set when the leaf is in its place
+	hashes []wire.EntryHash // one for each entry
+	swaps  []swap           // one for each entry; before is set when the leaf is inserted
 	slabs  *slabs           // nil unless the tree is new
 }
 
@@ -135,7 +135,7 @@ func (m *maker) sort(puts []put) []put {
 	return sorted
 }
 
-// lastOfEach is sorted puts without those that a later put of the same key follows: their swaps become zero.
+// lastOfEach keeps only the last of the sorted puts for each key, and zeroes the swaps of the others.
 func (m *maker) lastOfEach(puts []put) []put {
 	kept := puts[:0]
 	for _, p := range puts {
@@ -148,7 +148,7 @@ func (m *maker) lastOfEach(puts []put) []put {
 	return kept
 }
 
-// build makes a tree of puts, at least one.
+// build returns a new subtree of puts, which must not be empty.
 func (m *maker) build(puts []put) child {
 	if len(puts) == 1 {
 		return child{leaf: m.swaps[puts[0].at].after}
@@ -158,7 +158,7 @@ func (m *maker) build(puts []put) child {
 	return m.join(puts[0], uint8(bit), m.build(puts[:k]), m.build(puts[k:]))
 }
 
-// join is a new node over left and right, which part at bit; p is below one of them.
+// join returns a new node with the children left and right, whose keys first differ at bit. p is in one of them.
 func (m *maker) join(p put, bit uint8, left, right child) child {
 	n := m.slabs.inner()
 	n.left, n.right, n.common, n.bit, n.dirty = left, right, uint32(p.prefix>>32), bit, true
@@ -166,7 +166,7 @@ func (m *maker) join(p put, bit uint8, left, right child) child {
 	return child{inner: n}
 }
 
-// spread is the first bit in which two of puts differ; keyBits when there is one alone.
+// spread returns the first bit in which any two of puts differ, or keyBits if there is only one.
 func (m *maker) spread(puts []put) int {
 	if len(puts) == 1 {
 		return keyBits
@@ -178,7 +178,7 @@ func (m *maker) spread(puts []put) int {
 	return firstDifference(m.key(first), m.key(last))
 }
 
-// leftOf is how many puts have bit clear; all are equal in the bits before it.
+// leftOf returns how many puts have bit clear. They must all be equal in the earlier bits.
 func (m *maker) leftOf(puts []put, bit uint8) int {
 	low, high := 0, len(puts)
 	for low < high {
@@ -191,8 +191,8 @@ func (m *maker) leftOf(puts []put, bit uint8) int {
 	return low
 }
 
-// apart is the first bit in which the key hash of p differs from those below c, of the bits in which these agree. When there is
-// none it is a later bit, or keyBits: p belongs below c.
+// apart returns the first bit in which p's key hash differs from the common prefix of the keys below c. If p shares
+// that prefix, and so belongs below c, the result is a later bit or keyBits.
 func (m *maker) apart(p put, c child) int {
 	if n := c.inner; n != nil {
 		if x := n.common ^ uint32(p.prefix>>32); x != 0 || n.bit <= 32 {
@@ -210,7 +210,7 @@ func (m *maker) apart(p put, c child) int {
 	return firstDifference(&other, m.key(p))
 }
 
-// merge is c with puts in it.
+// merge returns c with puts inserted.
 func (m *maker) merge(c child, puts []put) child {
 	if len(puts) == 0 {
 		return c
@@ -224,14 +224,14 @@ func (m *maker) merge(c child, puts []put) child {
 	if at >= bit {
 		return m.into(c, puts)
 	}
-	k := m.leftOf(puts, uint8(at)) // all of c is on one side of a new node: on the right if the first put is not
+	k := m.leftOf(puts, uint8(at)) // c goes to one side of a new node: the right if the first put branches off to the left
 	if at == apart && k > 0 {
 		return m.join(puts[0], uint8(at), m.build(puts[:k]), m.merge(c, puts[k:]))
 	}
 	return m.join(puts[0], uint8(at), m.merge(c, puts[:k]), m.build(puts[k:]))
 }
 
-// into is merge where every key that c can hold is one that puts can: each goes to one of its children, or is the leaf's own.
+// into is merge for puts that all share c's prefix: each goes into a child of c or, if c is a leaf, replaces it.
 func (m *maker) into(c child, puts []put) child {
 	if c.leaf != nil {
 		sw := &m.swaps[puts[0].at]

@@ -23,7 +23,7 @@ func hashesOf(entries []Entry) []wire.EntryHash {
 	return hashes
 }
 
-// drawEntries draws entries of few keys, so that some come twice, or of many, so that they are sorted in buckets.
+// drawEntries draws entries either from few keys, to get duplicates, or from many, to exercise the bucket sort.
 func drawEntries(t *rapid.T, first Version) []Entry {
 	keys := rapid.SampledFrom([]int{3, 20, 400}).Draw(t, "keys")
 	entries := make([]Entry, rapid.IntRange(0, keys).Draw(t, "entries"))
@@ -36,7 +36,7 @@ func drawEntries(t *rapid.T, first Version) []Entry {
 	return entries
 }
 
-func TestManyEntriesAtOnceMakeTheTreeOfTheSlowModel(t *testing.T) {
+func TestBatchInsertMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var now tree
 		var owner ID
@@ -68,7 +68,8 @@ func TestManyEntriesAtOnceMakeTheTreeOfTheSlowModel(t *testing.T) {
 	})
 }
 
-// requireSwaps checks that each entry that stands says what stood in its place, and each other one says nothing.
+// requireSwaps checks that each inserted entry's swap names the entry that it replaced, and that superseded entries
+// have none.
 func requireSwaps(t *rapid.T, swaps []swap, entries []Entry, before map[string]Entry) {
 	require.Len(t, swaps, len(entries))
 	for i := range entries {
@@ -86,7 +87,7 @@ func requireSwaps(t *rapid.T, swaps []swap, entries []Entry, before map[string]E
 	}
 }
 
-// requireVersions checks what the tree says of versions against a look at every entry.
+// requireVersions checks the tree's queries by version against a scan of all entries.
 func requireVersions(t *rapid.T, tr *tree, model map[string]Entry) {
 	from := Version(rapid.IntRange(0, 800).Draw(t, "from"))
 	want, got := map[string]Entry{}, map[string]Entry{}
@@ -116,8 +117,8 @@ func requireVersions(t *rapid.T, tr *tree, model map[string]Entry) {
 	}
 }
 
-// Keys whose hashes share their first 64 bits cannot be found; leaves that claim to are made here.
-func TestKeysThatShareAPrefixAreToldApartByTheRest(t *testing.T) {
+// It is infeasible to find keys whose hashes share their first 64 bits, so the test fakes the prefixes of the leaves.
+func TestKeysWithEqualHashPrefixesStayDistinct(t *testing.T) {
 	entries := make([]Entry, 40)
 	for i := range entries {
 		entries[i] = Entry{Key: keyName(i), Version: 1, Clock: 1}
@@ -140,8 +141,9 @@ func TestKeysThatShareAPrefixAreToldApartByTheRest(t *testing.T) {
 	}
 }
 
-// Nodes remember 32 bits of the keys below them. Keys that agree in more are made here: nobody waits until they are found.
-func TestKeysThatAgreeInMoreThanNodesRememberMakeTheTreeOfTheSlowModel(t *testing.T) {
+// Inner nodes store only 32 bits of a key hash. The test fakes hashes that share more, because finding real ones is too
+// slow.
+func TestTreeWithLongCommonHashPrefixesMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var now tree
 		var owner ID
@@ -151,7 +153,7 @@ func TestKeysThatAgreeInMoreThanNodesRememberMakeTheTreeOfTheSlowModel(t *testin
 			hashes := hashesOf(entries)
 			for i := range hashes {
 				key := &hashes[i].Key
-				copy(key[:], []byte{key[0] & 0x80, 0, 0, key[1] & 1, key[2] & 1}) // these three bits, then those after bit 40
+				copy(key[:], []byte{key[0] & 0x80, 0, 0, key[1] & 1, key[2] & 1}) // only these three bits and those after bit 40 vary
 				model[entries[i].Key] = hashes[i]
 			}
 			now, _ = now.putAll(&owner, entries, hashes)
@@ -161,8 +163,8 @@ func TestKeysThatAgreeInMoreThanNodesRememberMakeTheTreeOfTheSlowModel(t *testin
 	})
 }
 
-// A node that stays must not keep one that has gone: through that it would keep whole trees, one before the other.
-func TestUpdatesLeaveNothingOfTheTreesBefore(t *testing.T) {
+// A live node must not retain a replaced one, because that would retain the whole chain of earlier trees.
+func TestUpdatesDoNotRetainEarlierTrees(t *testing.T) {
 	const keys, updates, each = 1000, 200, 50
 	var now tree
 	var owner ID
@@ -186,8 +188,9 @@ func TestUpdatesLeaveNothingOfTheTreesBefore(t *testing.T) {
 	runtime.KeepAlive(&now)
 }
 
-// A slab of 880 bytes and the allocator's header of 8 fit its class of 896: one node more would take half as much again.
-func TestNodesFillTheirSlabs(t *testing.T) {
+// A slab of 880 bytes and the allocator's header of 8 fit the size class of 896. One more node would need 50 % more
+// memory.
+func TestSlabsFitTheAllocatorSizeClass(t *testing.T) {
 	require.EqualValues(t, 880, leafSlab*unsafe.Sizeof(leaf{}))
 	require.EqualValues(t, 880, innerSlab*unsafe.Sizeof(inner{}))
 }

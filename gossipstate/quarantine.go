@@ -77,7 +77,7 @@ func (q *Quarantine) Add(f Forgotten) (evicted []ID) {
 	return evicted
 }
 
-// pop removes the owner that is longest in quarantine; there must be one.
+// pop removes and returns the owner that has been in quarantine longest. The quarantine must not be empty.
 func (q *Quarantine) pop() ID {
 	for {
 		e := q.queue[0]
@@ -89,7 +89,7 @@ func (q *Quarantine) pop() ID {
 	}
 }
 
-// compact keeps the queue within twice what is held.
+// compact removes stale elements from the queue once it is about twice as long as the number of held owners.
 func (q *Quarantine) compact() {
 	if len(q.queue) > 2*len(q.held)+16 {
 		q.queue = slices.DeleteFunc(slices.Clone(q.queue), func(e admission) bool { return !q.stands(e) })

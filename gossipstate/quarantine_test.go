@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestOnlyALargerProofOfLifeGetsPastTheQuarantine(t *testing.T) {
+func TestQuarantineAcceptsOnlyANewerProofOfLife(t *testing.T) {
 	var q Quarantine
 	owner, other := ID{1}, ID{2}
 	q.Add(Forgotten{Owner: owner, Generation: 7, Version: 20, Beat: 100, Since: testStart})
@@ -18,8 +18,8 @@ func TestOnlyALargerProofOfLifeGetsPastTheQuarantine(t *testing.T) {
 		what    string
 		digest  Digest
 		beat    uint32
-		refused bool // as a digest
-		beatToo bool // refused as a beat
+		refused bool // whether the digest is refused
+		beatToo bool // whether the beat is refused too
 	}{
 		{"the digest it was forgotten at", Digest{Owner: owner, Generation: 7, Version: 20}, 100, true, true},
 		{"the same, with a later beat", Digest{Owner: owner, Generation: 7, Version: 20}, 101, true, false},
@@ -37,7 +37,7 @@ func TestOnlyALargerProofOfLifeGetsPastTheQuarantine(t *testing.T) {
 	require.False(t, q.Refuses(&Digest{Owner: owner, Generation: 7, Version: 20}))
 }
 
-func TestAnOwnerForgottenTwiceIsHeldAtTheLaterPoint(t *testing.T) {
+func TestOwnerForgottenTwiceIsQuarantinedAtTheLaterVersion(t *testing.T) {
 	var q Quarantine
 	early := Forgotten{Owner: ID{1}, Generation: 7, Version: 20, Since: testStart}
 	late := Forgotten{Owner: ID{1}, Generation: 7, Version: 21, Since: testStart.Add(time.Hour)}
@@ -50,7 +50,7 @@ func TestAnOwnerForgottenTwiceIsHeldAtTheLaterPoint(t *testing.T) {
 	require.Zero(t, q.Len())
 }
 
-func TestAFullQuarantineLetsGoWhoIsLongestThere(t *testing.T) {
+func TestFullQuarantineEvictsTheOldestEntry(t *testing.T) {
 	var q Quarantine
 	id := func(n int) ID { return ID{byte(n), byte(n >> 8)} }
 	at := func(n int) Forgotten {
@@ -65,7 +65,7 @@ func TestAFullQuarantineLetsGoWhoIsLongestThere(t *testing.T) {
 	require.Equal(t, MaxQuarantined, q.Len())
 }
 
-// slowQuarantine is the obvious form of Quarantine: a list in order of entry.
+// slowQuarantine is the model of Quarantine: a list in order of insertion.
 type slowQuarantine []Forgotten
 
 func (q *slowQuarantine) find(owner ID) int {
@@ -80,7 +80,7 @@ func (q *slowQuarantine) remove(owner ID) bool {
 	return i >= 0
 }
 
-func TestTheQuarantineIsWhatAListInOrderOfEntryWouldBe(t *testing.T) {
+func TestQuarantineMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var fast Quarantine
 		var slow slowQuarantine

@@ -82,7 +82,7 @@ func (m *mortal) merge(lost *State) Recovered {
 	return recovered
 }
 
-// meet has m merge what peer holds, if it lacks that, and send the result.
+// meet merges into m any of its lost writes that peer holds, and sends the result to peer.
 func (m *mortal) meet(peer *State) {
 	own, _, _ := m.state.Digest(m.self.ID)
 	if theirs, _, held := peer.Digest(m.self.ID); held && !Includes(&own, theirs.Generation, theirs.Version) {
@@ -175,7 +175,7 @@ func TestAMergeThatExceedsTheQuotaChangesNothing(t *testing.T) {
 	require.Len(t, view(peer), 4000)
 }
 
-func TestMoreRestartsThanALineageLists(t *testing.T) {
+func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 	restarts := func(m *mortal) {
 		for i := range maxAncestors + 2 {
 			m.startOn(m.state)

@@ -12,8 +12,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slowRumor is Rumor by its definition, over all entries of the owner: the versions above published, then those before while
-// they fit.
+// slowRumor is the model of Rumor. It scans all entries, and takes the versions above published, and then earlier ones
+// while they fit.
 func slowRumor(c *copyOf, published Version) Update {
 	u := Update{Signed: c.signed, Digest: c.digest}
 	var all []Entry
@@ -38,7 +38,7 @@ func slowRumor(c *copyOf, published Version) Update {
 	return u
 }
 
-func TestARumorIsThatOfTheSlowModel(t *testing.T) {
+func TestRumorMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := newAuthor(1)
 		now := testStart

@@ -12,27 +12,27 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// schedule is a random run of a few replicas, of which some write, over a network that parts, and that loses, repeats,
-// reorders and cuts everything. Each replica is compared with its slow model after every step that changed it.
+// schedule is a random run of a few replicas, some of which write. The network partitions, and loses, duplicates,
+// reorders and truncates messages. Each replica is compared with its slow model after every step that changed it.
 type schedule struct {
 	replicas []*replica
-	owners   []*author   // one of each identity; its history is that of all who sign with its key
-	strayed  map[ID]bool // identities that lost their store or are of two minds: their versions may begin again
+	owners   []*author   // one for each identity; its history includes all processes with that key
+	strayed  map[ID]bool // identities that lost their store or forked, and so may reuse versions
 	flying   []message
 	now      time.Time
 }
 
-// replica is one node: a state, the model that it must equal, and, unless it only reads, who writes there.
+// replica is one node: a state, the model that it must equal, and its author if it writes.
 type replica struct {
-	name    ID // as sender of parts
+	name    ID // identifies it as the sender of parts
 	state   *State
 	model   *slowState
-	owner   *author // nil: it only reads
-	side    int     // of a partition
+	owner   *author // nil if it only reads
+	side    int     // its side of the partition
 	changed bool    // since it was compared with its model
 }
 
-// message is an update under way.
+// message is an update in flight.
 type message struct {
 	from *replica
 	v    wire.Verified
@@ -41,10 +41,10 @@ type message struct {
 const (
 	maxReplicas = 6
 	maxFlying   = 30
-	grace       = time.Hour // tombstones are kept for it
+	grace       = time.Hour // the time to live of tombstones
 )
 
-// larger is a value with which a rumor does not repeat all that came before.
+// larger is a value that is too large for later rumors to repeat.
 var larger = strings.Repeat("x", reach)
 
 func newSchedule(t *rapid.T) *schedule {
@@ -82,7 +82,7 @@ func (s *schedule) anyOwner(t *rapid.T) *author {
 	return s.owners[rapid.IntRange(0, len(s.owners)-1).Draw(t, "owner")]
 }
 
-// actions are what may happen next; rapid picks.
+// actions returns the steps from which rapid chooses.
 func (s *schedule) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
 		"write":     s.write,
@@ -123,7 +123,7 @@ func (s *schedule) write(t *rapid.T) {
 	s.commit(t, s.anyWriter(t), 0, mutations...)
 }
 
-// withdraw has an owner take back what others have beaten.
+// withdraw makes an owner withdraw its values that others have overwritten.
 func (s *schedule) withdraw(t *rapid.T) {
 	r := s.anyWriter(t)
 	var mutations []Mutation
@@ -143,7 +143,7 @@ func (s *schedule) withdraw(t *rapid.T) {
 	s.commit(t, r, 0, mutations...)
 }
 
-// comeBack has an owner drop its shared keys, as one does that all others had forgotten.
+// comeBack makes an owner drop its shared keys, as it does when it returns after being forgotten.
 func (s *schedule) comeBack(t *rapid.T) {
 	r := s.anyWriter(t)
 	var mutations []Mutation
@@ -158,14 +158,14 @@ func (s *schedule) comeBack(t *rapid.T) {
 	}
 }
 
-// renew signs again what an owner says, as a restart does that kept its store.
+// renew signs an owner's state again in a new generation, as after a restart with its store intact.
 func (s *schedule) renew(t *rapid.T) {
 	r := s.anyWriter(t)
 	r.owner.self.Generation++
 	s.commit(t, r, 0)
 }
 
-// age lets time pass, after which some owners forget tombstones.
+// age advances the time, and makes some owners drop their old tombstones.
 func (s *schedule) age(t *rapid.T) {
 	s.now = s.now.Add(rapid.SampledFrom([]time.Duration{1, 2, 100}).Draw(t, "graces") * grace)
 	for _, r := range s.replicas {
@@ -182,7 +182,7 @@ func (s *schedule) commit(t *rapid.T, r *replica, forgetBefore uint64, mutations
 	a.self.Generation = max(a.self.Generation, held.Generation)
 	p, err := r.state.Prepare(a.self, mutations, a.sign, s.now, forgetBefore)
 	if err != nil {
-		require.ErrorIs(t, err, ErrNotFound) // a delete of what is not there
+		require.ErrorIs(t, err, ErrNotFound) // the deleted key does not exist
 		return
 	}
 	next := r.model.requireWritten(t, a.self.ID, mutations, p, forgetBefore, s.now)
@@ -192,7 +192,7 @@ func (s *schedule) commit(t *rapid.T, r *replica, forgetBefore uint64, mutations
 	r.changed = true
 }
 
-// restart has a replica begin again with what is on its disk: all, less of others, its own alone, or nothing.
+// restart restarts a replica with a part of its state: all copies, some of them, only its own, or none.
 func (s *schedule) restart(t *rapid.T) {
 	r := s.any(t)
 	before := r.state
@@ -214,13 +214,14 @@ func (s *schedule) restart(t *rapid.T) {
 	}
 }
 
-// fork has an identity run twice from here on, so that one (generation, version) may be signed over two states.
+// fork starts a second process with an existing identity, so that one (generation, version) may be signed over two
+// states.
 func (s *schedule) fork(t *rapid.T) {
 	if len(s.replicas) >= maxReplicas {
 		return
 	}
 	r := s.anyWriter(t)
-	twin := *r.owner // one history
+	twin := *r.owner // both share one history
 	s.strayed[twin.self.ID] = true
 	s.sync(t, s.join(&twin), r, 1<<20, wire.MaxFrame)
 }
@@ -233,7 +234,7 @@ func (s *schedule) fly(t *rapid.T, from *replica, updates ...Update) {
 	}
 }
 
-// rumor publishes what an owner changed after some version, mostly the last, and may reach somebody at once.
+// rumor publishes an owner's changes after some version, usually the previous one, and may deliver them immediately.
 func (s *schedule) rumor(t *rapid.T) {
 	r := s.anyWriter(t)
 	d, _, held := r.state.Digest(r.owner.self.ID)
@@ -249,7 +250,7 @@ func (s *schedule) rumor(t *rapid.T) {
 	}
 }
 
-// send has a replica answer some want of nobody in particular.
+// send puts a replica's answer to a random want in flight.
 func (s *schedule) send(t *rapid.T) {
 	r, owner := s.any(t), s.anyOwner(t).self.ID
 	d, _, _ := r.state.Digest(owner)
@@ -257,12 +258,12 @@ func (s *schedule) send(t *rapid.T) {
 	s.fly(t, r, r.state.Updates(want, s.frame(t))...)
 }
 
-// frame is the size of parts: often one entry each.
+// frame draws the size limit for parts. It often fits only one entry.
 func (s *schedule) frame(t *rapid.T) int {
 	return rapid.SampledFrom([]int{updateOverhead + 60, updateOverhead + 200, wire.MaxFrame}).Draw(t, "frame")
 }
 
-// take takes a message from those under way. ok is false when there is none.
+// take removes a random message from those in flight. ok is false if there is none.
 func (s *schedule) take(t *rapid.T) (m message, ok bool) {
 	if len(s.flying) == 0 {
 		return message{}, false
@@ -286,7 +287,7 @@ func (s *schedule) deliver(t *rapid.T) {
 	}
 }
 
-// cut makes two parts of one message.
+// cut splits one message into two parts.
 func (s *schedule) cut(t *rapid.T) {
 	m, ok := s.take(t)
 	if !ok || len(m.v.Update().Entries) < 2 {
@@ -299,7 +300,7 @@ func (s *schedule) cut(t *rapid.T) {
 	s.fly(t, m.from, head, tail)
 }
 
-// truncate loses the end of a message, which may then claim to be whole.
+// truncate drops the last entries of a message, which may still claim to be complete.
 func (s *schedule) truncate(t *rapid.T) {
 	m, ok := s.take(t)
 	if !ok || len(m.v.Update().Entries) == 0 {
@@ -312,7 +313,7 @@ func (s *schedule) truncate(t *rapid.T) {
 	s.fly(t, m.from, u)
 }
 
-// drop has a replica forget an owner, of which it may hear again.
+// drop makes a replica forget an owner, whose updates may reach it again later.
 func (s *schedule) drop(t *rapid.T) {
 	r, owner := s.any(t), s.anyOwner(t).self.ID
 	if r.owner != nil && r.owner.self.ID == owner {
@@ -340,7 +341,7 @@ func (s *schedule) heal() {
 	}
 }
 
-// syncSome has two replicas sync, and breaks it off somewhere.
+// syncSome starts a sync between two replicas, and interrupts it at a random point.
 func (s *schedule) syncSome(t *rapid.T) {
 	a, b := s.any(t), s.any(t)
 	if a != b && a.side == b.side {
@@ -348,7 +349,7 @@ func (s *schedule) syncSome(t *rapid.T) {
 	}
 }
 
-// sync is anti-entropy between a and b until frames have passed.
+// sync runs anti-entropy between a and b for at most the given number of frames.
 func (s *schedule) sync(t *rapid.T, a, b *replica, frames, size int) {
 	d := reconcile.Compare(a.state.Items(), b.state.Items())
 	for _, want := range d.Send {
@@ -359,8 +360,8 @@ func (s *schedule) sync(t *rapid.T, a, b *replica, frames, size int) {
 	}
 }
 
-// answer sends what b wants of a, as frames that b may go on with. What does not match is asked for again, from the
-// beginning, and then as a snapshot.
+// answer sends b the parts that it wants from a, resuming any staged update. After a root mismatch, b asks again from
+// the start, and then for a snapshot.
 func (s *schedule) answer(t *rapid.T, a, b *replica, want wire.Want, frames, size int) int {
 	resumed := want
 	resumed.Staged = b.state.Staged(want.Owner, a.name)
@@ -381,7 +382,8 @@ func (s *schedule) answer(t *rapid.T, a, b *replica, want wire.Want, frames, siz
 	return 0
 }
 
-// apply gives an update to a replica and checks the outcome by the model's table; false after a root mismatch.
+// apply applies an update to a replica, and checks the outcome against the model. It returns false after a root
+// mismatch.
 func (s *schedule) apply(t *rapid.T, to *replica, v *wire.Verified, from ID) bool {
 	u := v.Update()
 	owner := u.Digest.Owner
@@ -404,7 +406,7 @@ func (s *schedule) apply(t *rapid.T, to *replica, v *wire.Verified, from ID) boo
 	case Applied:
 		requireSame(t, true, matches || to.model.hasParts(owner), "an update that does not match is applied")
 		requireSame(t, u.Previous == 0, result.Reset)
-		if !matches { // the parts before it make it match
+		if !matches { // the update matched together with its staged parts
 			next.entries = s.historyOf(owner)[momentOf(&u.Digest)]
 		}
 		s.requireNotRevived(t, owner, held, next)
@@ -413,7 +415,7 @@ func (s *schedule) apply(t *rapid.T, to *replica, v *wire.Verified, from ID) boo
 	return true
 }
 
-// requireNotRevived checks that a key which was not readable becomes so by a later write alone.
+// requireNotRevived checks that only a later write makes a deleted or absent key readable.
 func (s *schedule) requireNotRevived(t *rapid.T, owner ID, before, next slowCopy) {
 	for key, e := range next.entries {
 		if old, had := before.entries[key]; !e.Tombstone && (!had || old.Tombstone) && !s.strayed[owner] {

@@ -2,23 +2,23 @@ package gossipstate
 
 // slabs allocates the nodes of a new tree several at a time; a nil *slabs allocates them one by one.
 //
-// A node that stays keeps all of its slab, with what is below them, which is part of that first tree and so no more than an owner
-// may have. Nodes of later updates come one by one: those that one of them kept would keep the trees before them, and so all that
-// the owner ever wrote.
+// One live node retains its whole slab and the subtrees of the slab's nodes. That is at most the first tree, which the
+// owner's quota bounds. Later updates allocate nodes singly, because their slabs would retain earlier trees, and so
+// everything that the owner ever wrote.
 type slabs struct {
 	leaves []leaf
 	inners []inner
 }
 
 const (
-	// A slab has as many nodes as make 880 bytes, which is what fits the allocator's class of 896 with its header.
+	// Each slab takes 880 bytes, which with its header fits the allocator's size class of 896.
 	leafSlab, innerSlab = 5, 10
 	// slabEntry is the largest entry, in bytes, whose leaf is allocated in a slab: a reference to one leaf retains the whole slab's
 	// entries. Guess.
 	slabEntry = 256
 )
 
-// leaf is an empty one for e.
+// leaf allocates an empty leaf for e.
 func (s *slabs) leaf(e *Entry) *leaf {
 	if s == nil || e.Size() > slabEntry {
 		return new(leaf)
@@ -33,7 +33,7 @@ func (s *slabs) inner() *inner {
 	return take(&s.inners, innerSlab)
 }
 
-// take takes the first node from a slab, or from a new one of size when it is used up.
+// take returns the next node of a slab. If the slab is used up, it first allocates a new one of size nodes.
 func take[Node any](slab *[]Node, size int) *Node {
 	if len(*slab) == 0 {
 		*slab = make([]Node, size)

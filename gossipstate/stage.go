@@ -12,25 +12,25 @@ import (
 
 const (
 	stageIdle      = 10 * time.Minute // an incomplete update is kept this long after its last part
-	stageBytes     = 4 << 20          // of entries staged in all, under the base limits; beyond it the longest idle goes first
-	stagePeerBytes = 2 << 20          // of entries staged from one peer; likewise
-	stageEntry     = 128              // counted for each entry beside its Size, so that small ones do not take many times that
-	maxStages      = 256              // incomplete updates in all; likewise. Their cursors fit one frame of wants
-	maxApart       = wire.MaxOwners   // owners whose parts are not mixed for now; of fewer, an attacker's own would crowd out others
+	stageBytes     = 4 << 20          // limit on all staged entries, under the base limits; the longest idle update is dropped first
+	stagePeerBytes = 2 << 20          // the same limit for the entries from one peer
+	stageEntry     = 128              // bytes counted for each entry in addition to its Size, to bound the memory of small entries
+	maxStages      = 256              // limit on the number of incomplete updates; their cursors fit into one frame of wants
+	maxApart       = wire.MaxOwners   // limit on stages.apart; with a lower one, an attacker's owners could displace the others
 )
 
 // ErrMixedParts is the ErrRootMismatch of an update whose parts came from several peers. One of them may have forged its part, but it is
 // not known which. The staged parts are dropped, and that owner's parts are then staged separately for each peer.
 var ErrMixedParts = fmt.Errorf("%w: the parts came from several peers", ErrRootMismatch)
 
-// stages keeps the parts of updates that came in several frames until the last one is there: for each owner and each peer
-// apart, since a part is only known to be its owner's once the root matches. A peer may go on where another one stopped:
-// then it has a fork of what the other one sent.
+// stages keeps the parts of multi-frame updates until the last part arrives. It keeps them separately for each owner
+// and peer, because a part is authenticated only once the root matches. A peer may resume where another one stopped:
+// its stage is then a fork of the other's.
 type stages struct {
 	open    map[stageKey]*stage
-	bytes   int              // sum over open: a fork counts as a whole, since it outlives what it was forked from
-	apart   map[ID]time.Time // owners whose parts are not combined across peers, and since when: a mixed update did not match
-	givenUp uint64           // how many were dropped for their size, number or age
+	bytes   int              // sum over open; a fork counts in full, because it can outlive its original
+	apart   map[ID]time.Time // owners whose parts are not combined across peers because a mixed update failed, and since when
+	givenUp uint64           // how many stages were dropped because of their size, number or age
 	limits  wire.Limits      // of one owner
 	scale   int              // by which stageBytes and stagePeerBytes are multiplied
 }
@@ -43,11 +43,11 @@ type stage struct {
 	previous   Version
 	floor      Version // of the first part's digest
 	newest     Version // of the parts' digests
-	entries    []Entry // a fork shares the beginning
+	entries    []Entry // a fork shares a prefix with its original
 	hashes     []wire.EntryHash
 	bytes      int // of the entries, with stageEntry for each
 	touched    time.Time
-	mixed      bool // parts of several peers are in it
+	mixed      bool // it has parts from several peers
 }
 
 func newStages(cfg *Config) stages {
@@ -59,7 +59,7 @@ func newStages(cfg *Config) stages {
 	return stages{open: map[stageKey]*stage{}, apart: map[ID]time.Time{}, limits: limits, scale: scale}
 }
 
-// cursor is where st stands.
+// cursor returns the position from which a peer can resume st.
 func (st *stage) cursor() *wire.Cursor {
 	last := &st.entries[len(st.entries)-1]
 	return &wire.Cursor{
@@ -133,7 +133,7 @@ func (st *stage) extends(other *stage) bool {
 		len(st.hashes) > n && st.hashes[n-1] == other.hashes[n-1]
 }
 
-// best is the stage with which a peer goes on: its own, or that of another peer which goes further; nil when there is none.
+// best returns the stage that a peer should resume: its own, or another peer's that is further along. It may be nil.
 func (s *stages) best(owner, from ID, fits func(*stage) bool) *stage {
 	if len(s.open) == 0 {
 		return nil
@@ -158,12 +158,12 @@ func (s *stages) best(owner, from ID, fits func(*stage) bool) *stage {
 	return best
 }
 
-// beyond orders stages of one owner by how far they have come.
+// beyond reports whether st is further along than other, a stage of the same owner.
 func (st *stage) beyond(other *stage) bool {
 	return cmp.Or(cmp.Compare(st.generation, other.generation), cmp.Compare(len(st.entries), len(other.entries))) > 0
 }
 
-// keys are those of the stages of owner, sorted.
+// keys returns the keys of owner's stages, sorted.
 func (s *stages) keys(owner ID) []stageKey {
 	var keys []stageKey
 	for key := range s.open {
@@ -196,8 +196,8 @@ func (s *stages) of(v *wire.Verified, from ID) (st *stage, repeated int) {
 	return st, 0
 }
 
-// add takes in one part. With the last one the stage holds the whole update, and is not open any more. A part that continues
-// nothing that is staged starts over.
+// add stages one part. After the last part it returns the whole update, and removes it from open. A part that continues
+// no stage starts a new one.
 func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, complete bool) {
 	u := v.Update()
 	key := stageKey{u.Digest.Owner, from}
@@ -217,7 +217,7 @@ func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, compl
 	if !u.More {
 		return st, true
 	}
-	// An owner's copy over its own limit can never match a digest.
+	// Drop a stage that is far over the owner's limits, because it can never match a digest.
 	if st.bytes <= 2*(s.limits.Bytes+s.limits.Entries*stageEntry) && len(st.entries) <= 2*s.limits.Entries {
 		s.open[key] = st
 		s.bytes += st.bytes
@@ -234,7 +234,7 @@ func (s *stages) next(st *stage, u *Update, key stageKey, now time.Time) *stage 
 	own := s.open[key]
 	if st == nil {
 		if own != nil && goesOn(own.cursor(), u.Previous, &u.Digest) {
-			s.keepApart(key.owner, now) // it went back: what another peer sent led it astray
+			s.keepApart(key.owner, now) // the peer has restarted the transfer, misled by another peer's parts
 		}
 		return &stage{generation: u.Digest.Generation, previous: u.Previous, floor: u.Digest.Floor}
 	}
@@ -256,7 +256,7 @@ func (s *stages) keepApart(owner ID, now time.Time) {
 	s.apart[owner] = now
 }
 
-// mismatched follows a root mismatch of a whole update that was staged as st.
+// mismatched handles a root mismatch of the complete update st, and returns the error to report.
 func (s *stages) mismatched(owner ID, st *stage, err error, now time.Time) error {
 	if !st.mixed {
 		return err
@@ -273,7 +273,7 @@ func (s *stages) drop(key stageKey) {
 	}
 }
 
-// giveUp drops a stage that might have been continued.
+// giveUp drops an incomplete stage, and counts it.
 func (s *stages) giveUp(key stageKey) {
 	s.drop(key)
 	s.givenUp++
@@ -298,7 +298,7 @@ func (s *stages) dropCovered(d *Digest) {
 	delete(s.apart, d.Owner)
 }
 
-// expire drops what was not continued for stageIdle.
+// expire drops the stages that have been idle for stageIdle.
 func (s *stages) expire(now time.Time) {
 	for key, st := range s.open {
 		if now.Sub(st.touched) > stageIdle {
@@ -307,7 +307,7 @@ func (s *stages) expire(now time.Time) {
 	}
 }
 
-// bound drops the longest idle while there is too much of one peer or in all.
+// bound drops the longest idle stages until the limits for the peer from and for all peers are met.
 func (s *stages) bound(from ID) {
 	ofPeer := 0
 	for key, st := range s.open {
@@ -325,7 +325,7 @@ func (s *stages) bound(from ID) {
 	}
 }
 
-// idlest is the key of the stage among those that fit, at least one, which was not continued for longest.
+// idlest returns the key of the longest idle stage for which fits returns true. There must be one.
 func (s *stages) idlest(fits func(stageKey) bool) stageKey {
 	var idlest stageKey
 	var oldest *stage

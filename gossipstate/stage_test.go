@@ -20,14 +20,14 @@ func (a *author) digest() Digest {
 type receiver struct {
 	*State
 	owner ID
-	bytes int // of the entries that it was sent
+	bytes int // total size of the entries that it was sent
 }
 
 func receiverOf(a *author) *receiver {
 	return &receiver{State: New(DefaultConfig(testDomain)), owner: a.self.ID}
 }
 
-// want is what it asks a peer for.
+// want returns the request that the receiver would send to the peer from.
 func (r *receiver) want(from ID) wire.Want {
 	w := wire.Want{Owner: r.owner, Staged: r.Staged(r.owner, from)}
 	if d, _, held := r.Digest(r.owner); held {
@@ -36,8 +36,8 @@ func (r *receiver) want(from ID) wire.Want {
 	return w
 }
 
-// session gives it the first n parts, all for n < 0, of what server, a replica, answers in the name of from. It says whether
-// the owner's copy was replaced.
+// session applies the first n parts of server's answer, or all if n < 0, as sent by from. It reports whether the
+// owner's copy was replaced.
 func (r *receiver) session(t tester, server *State, from ID, n, maxBytes int) (applied bool, err error) {
 	t.Helper()
 	for i, u := range server.Updates(r.want(from), maxBytes) {
@@ -57,7 +57,7 @@ func (r *receiver) session(t tester, server *State, from ID, n, maxBytes int) (a
 	return applied, nil
 }
 
-// lie stages entries that the owner never wrote, in the name of from, under what the owner has signed last.
+// lie sends forged entries under the owner's latest signed digest, as the peer from.
 func (r *receiver) lie(t tester, a *author, from ID, last bool, entries ...Entry) error {
 	t.Helper()
 	u := a.state.Updates(wire.Want{Owner: a.self.ID}, wire.MaxFrame)[0]
@@ -69,7 +69,7 @@ func (r *receiver) lie(t tester, a *author, from ID, last bool, entries ...Entry
 
 var bob, carol, liar = newAuthor(50).self.ID, newAuthor(51).self.ID, newAuthor(99).self.ID
 
-func TestACutUpdateGoesOnAtEveryPartFromWhoeverHasIt(t *testing.T) {
+func TestInterruptedUpdateResumesAtAnyPartFromAnyPeer(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)
 	whole := int(a.digest().Bytes)
@@ -93,7 +93,7 @@ func TestACutUpdateGoesOnAtEveryPartFromWhoeverHasIt(t *testing.T) {
 }
 
 // Carol's own parts end before the place where she resumes, and Bob's have passed it when her answer arrives.
-func TestAPeerResumesAfterTheStageOfAnotherThatGrowsMeanwhile(t *testing.T) {
+func TestPeerResumesFromAnotherPeersGrowingStage(t *testing.T) {
 	const partSize = 2000
 	a := newAuthor(1)
 	for i := range 40 {
@@ -164,7 +164,7 @@ func TestATransferSurvivesAnOlderCopyThatArrivesFirst(t *testing.T) {
 	require.Empty(t, r.StagedOwners())
 }
 
-func TestACutUpdateGoesOnBesideWhatTheOwnerChangesMeanwhile(t *testing.T) {
+func TestInterruptedUpdateResumesAfterTheOwnerWritesAgain(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)
 	r := receiverOf(a)
@@ -179,8 +179,8 @@ func TestACutUpdateGoesOnBesideWhatTheOwnerChangesMeanwhile(t *testing.T) {
 	a.requireExact(t, r.State)
 }
 
-// A floor above the cursor hides tombstones that were still to come, of keys that are staged: the update starts over.
-func TestACutUpdateStartsOverWhenTheFloorHasPassedIt(t *testing.T) {
+// A floor above the cursor may have dropped tombstones of keys that are already staged, so the update must start over.
+func TestInterruptedUpdateRestartsIfTheFloorPassesItsCursor(t *testing.T) {
 	a := newAuthor(1)
 	for i := range 20 {
 		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 500)))
@@ -198,7 +198,7 @@ func TestACutUpdateStartsOverWhenTheFloorHasPassedIt(t *testing.T) {
 	a.requireExact(t, r.State)
 }
 
-func TestAForkLeavesWhatItBeganWith(t *testing.T) {
+func TestForkingAStageLeavesTheOriginalUnchanged(t *testing.T) {
 	a := newAuthor(1)
 	for i := range 20 {
 		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 500)))
@@ -219,8 +219,8 @@ func TestAForkLeavesWhatItBeganWith(t *testing.T) {
 	a.requireExact(t, r.State)
 }
 
-// What lags behind the parts cannot go on with them: their owner had overwritten entries that it would take for sent.
-func TestAPeerThatLagsStartsOver(t *testing.T) {
+// A peer with an older copy cannot resume the staged parts: it would skip entries that the owner has since overwritten.
+func TestPeerWithAnOlderCopyRestartsTheTransfer(t *testing.T) {
 	a := newAuthor(1)
 	for i := range 20 {
 		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 500)))
@@ -243,7 +243,7 @@ func TestMixedPartsThatDoNotMatchStartOverFromOnePeer(t *testing.T) {
 	a.write(t, testStart, bigMutations()...)
 	v := a.digest().Version
 	r := receiverOf(a)
-	for i := range maxApart { // as one who wants them mixed can have it with owners of his own
+	for i := range maxApart { // fill the list, as an attacker could with its own owners to force mixing
 		r.stages.keepApart(ID{1, byte(i >> 8), byte(i)}, testStart)
 	}
 	_, err := r.session(t, a.state, bob, 2, wire.MaxFrame-1024)
@@ -270,7 +270,7 @@ func TestMixedPartsThatDoNotMatchStartOverFromOnePeer(t *testing.T) {
 	require.NotContains(t, r.stages.apart, a.self.ID)
 }
 
-func TestPartsAreMixedAgainAfterAWhileAndWhenTheirOwnerIsForgotten(t *testing.T) {
+func TestBanOnMixingPartsEndsAfterATimeoutOrWhenTheOwnerIsDropped(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)
 	for name, end := range map[string]func(*receiver){
@@ -288,11 +288,11 @@ func TestPartsAreMixedAgainAfterAWhileAndWhenTheirOwnerIsForgotten(t *testing.T)
 	}
 }
 
-// An update may look like the rest of one that is staged, and be whole.
-func TestAWholeUpdateIsAppliedWhateverIsStaged(t *testing.T) {
+// A complete update may look like the continuation of a staged one.
+func TestCompleteUpdateIsAppliedDespiteStagedParts(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, set("a", "1"))
-	for _, key := range []string{"A", "b"} { // before and behind what it holds
+	for _, key := range []string{"A", "b"} { // keys that sort before and after the real one
 		r := receiverOf(a)
 		require.NoError(t, r.lie(t, a, liar, false, Entry{Key: key, Value: []byte("made up"), Version: 1, Clock: 1}))
 		for _, v := range a.updates(t, wire.Want{}, wire.MaxFrame) {
@@ -322,9 +322,9 @@ func TestManySmallStagesAreBounded(t *testing.T) {
 	require.EqualValues(t, 20*20-maxStages, r.StagesGivenUp())
 }
 
-// Whatever is cut and wherever, from whom the parts come, and whoever lies: an honest session brings the copy at last, and
-// what is held is always what the owner signed.
-func TestCutSessionsConverge(t *testing.T) {
+// Wherever transfers are interrupted, whichever peers send the parts, and whichever forge them, an honest session
+// finally delivers the copy. The held copy is always one that the owner signed.
+func TestInterruptedSessionsConverge(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := newAuthor(1)
 		now := testStart
@@ -340,7 +340,7 @@ func TestCutSessionsConverge(t *testing.T) {
 			case 0:
 				key := keyName(rapid.IntRange(0, 30).Draw(t, "key"))
 				if rapid.Bool().Draw(t, "delete") {
-					_, _ = a.try(now, Mutation{Key: key, Delete: true}) // it may not be there
+					_, _ = a.try(now, Mutation{Key: key, Delete: true}) // fails if the key does not exist
 				} else {
 					a.write(t, now, set(key, rapid.StringN(0, 20, 20).Draw(t, "value")))
 				}
@@ -363,7 +363,7 @@ func TestCutSessionsConverge(t *testing.T) {
 				require.Equal(t, a.history[momentOf(&d)], entriesOf(r.State, a.self.ID))
 			}
 		}
-		for range 2 { // the first may end a mixed update
+		for range 2 { // the first session may fail because it completes a mixed update
 			_, _ = r.session(t, a.state, bob, -1, updateOverhead+80)
 		}
 		a.requireExact(t, r.State)

@@ -45,14 +45,14 @@ type State struct {
 // copyOf is what a replica holds of one owner: exactly the owner's state at digest. It is never changed, only replaced; Shrink moves
 // its entries.
 type copyOf struct {
-	owner  *ID // what the leaves refer to: the same in every copy of the owner
+	owner  *ID // the leaves point to it; all copies of one owner share the pointer
 	signed SignedDigest
 	digest Digest
 	tree   tree
 	needed int // in an owner's own copy: its tombstones that hid an entry when they were last counted; see collector
 }
 
-// successor is a copy, as yet without entries, that is to take the place of c; c nil: to be the first of owner.
+// successor returns an empty copy that is to replace c. If c is nil, it is owner's first copy.
 func (c *copyOf) successor(owner ID) *copyOf {
 	if c == nil {
 		return &copyOf{owner: &owner}
@@ -142,7 +142,7 @@ func (s *State) apply(held *copyOf, v *wire.Verified, from ID, now time.Time) (R
 		return r, err
 	}
 	if r, alone := s.commit(held, u, u.Entries, v.Hashes()); alone == nil {
-		return r, nil // what was staged only looked like its beginning
+		return r, nil // u is complete by itself, and the staged parts did not belong to it
 	}
 	return Result{}, s.stages.mismatched(u.Digest.Owner, whole, err, now)
 }
@@ -155,8 +155,8 @@ func follows(held *copyOf, u *Update) bool {
 	return held != nil && u.Previous <= held.digest.Version && u.Digest.Floor <= held.digest.Version
 }
 
-// commit puts the entries over the held copy, or in its place for a snapshot, and keeps the outcome if its root is the
-// signed one.
+// commit applies the entries to the held copy, or replaces the copy for a snapshot. It keeps the result only if its
+// root matches the signed one.
 func (s *State) commit(held *copyOf, u *Update, entries []Entry, hashes []wire.EntryHash) (Result, error) {
 	next := held.successor(u.Digest.Owner)
 	next.signed, next.digest = u.Signed, u.Digest
@@ -182,8 +182,8 @@ func (s *State) commit(held *copyOf, u *Update, entries []Entry, hashes []wire.E
 	return r, nil
 }
 
-// dropTombstones is t without the tombstones at or below floor, and their keys. Those that swaps put into t just now, which
-// are in an update whose parts had different floors, it takes out of swaps.
+// dropTombstones returns t without the tombstones at or below floor, and their keys. It also removes from swaps those
+// that were just inserted, which happens if the parts of an update had different floors.
 func dropTombstones(t tree, floor Version, swaps []swap) (tree, []string) {
 	var keys []string
 	for _, e := range t.tombstonesTo(floor) {
@@ -198,8 +198,8 @@ func dropTombstones(t tree, floor Version, swaps []swap) (tree, []string) {
 	return t, keys
 }
 
-// displace completes swaps, those of a snapshot, with the leaves of c that they take the place of, and lists the keys of c
-// that are in none, in order.
+// displace records in the swaps of a snapshot which leaves of c they replace. It returns, sorted, the keys of c that
+// the snapshot lacks.
 func (c *copyOf) displace(swaps []swap, hashes []wire.EntryHash) []string {
 	if c == nil {
 		return nil
@@ -222,8 +222,8 @@ func (c *copyOf) displace(swaps []swap, hashes []wire.EntryHash) []string {
 	return gone
 }
 
-// replace makes next the copy of its owner and adds to r the differences: swaps in their order, but for empty ones, then the
-// keys in r.Removed.
+// replace installs next as its owner's copy, and adds the differences to r: first the non-empty swaps in order, then
+// the keys in r.Removed.
 func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	owner, topic := next.owner, s.cfg.Domain.Topic
 	s.owners[*owner] = next
@@ -282,7 +282,7 @@ func (c *copyOf) leaf(key string) *leaf {
 	return c.tree.leaf(key)
 }
 
-// discount takes a copy that is not held any more out of the sums.
+// discount subtracts a copy that is no longer held from the totals.
 func (s *State) discount(c *copyOf) {
 	s.entries -= c.tree.entries
 	s.bytes -= c.tree.bytes

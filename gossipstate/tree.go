@@ -7,13 +7,14 @@ import (
 )
 
 // tree is the set of one owner's entries: a path-compressed binary radix tree on SHA-256(key) whose nodes carry their
-// Merkle hash. It is persistent: put and remove return a new tree and leave the old one as it was, so a staged update that
-// does not match costs nothing to drop, and a reader may keep a tree for as long as it likes.
+// Merkle hash. It is persistent: put and remove return a new tree and leave the old one unchanged. A failed update
+// therefore needs no rollback, and a reader may keep a tree indefinitely.
 //
-// Nodes made since the last seal are dirty: reachable from the newest tree alone, so they are changed in place, and hashed
-// once by seal however many entries passed through them. A tree must be sealed before it is kept.
+// Nodes created since the last seal are dirty. Only the newest tree can reach them, so they are changed in place, and
+// seal hashes each once however many insertions touched it. A tree must be sealed before it is kept.
 //
-// An entry costs a leaf of 176 bytes and an inner node of 88: topics of many small entries are what memory goes to.
+// An entry costs a leaf of 176 bytes and an inner node of 88, which dominates the memory of topics with many small
+// entries.
 type tree struct {
 	top            child
 	entries        int
@@ -22,7 +23,7 @@ type tree struct {
 	tombstoneBytes int
 }
 
-// child is an inner node or a leaf; in an empty tree neither.
+// child is an inner node or a leaf. In an empty tree both fields are nil.
 type child struct {
 	inner *inner
 	leaf  *leaf
@@ -32,8 +33,8 @@ type inner struct {
 	hash        [32]byte
 	left, right child   // keys with bit clear, keys with bit set
 	newest      Version // largest version below
-	oldest      Version // smallest version of a tombstone below; noTombstone: there is none
-	common      uint32  // the first bits of a key hash below: all below have the same before bit
+	oldest      Version // smallest version of a tombstone below, or noTombstone
+	common      uint32  // the first 32 bits of one key hash below; all key hashes below agree in the bits before bit
 	bit         uint8   // the first bit, counted from the most significant, in which the keys below differ
 	dirty       bool    // hash is not up to date
 	expiring    bool    // a live entry below has an expiry
@@ -41,16 +42,16 @@ type inner struct {
 
 const noTombstone Version = math.MaxUint64
 
-// leaf is one entry. It never changes once it is in a sealed tree, but for next, which belongs to merged.
+// leaf holds one entry. In a sealed tree it is immutable, except for next, which merged maintains.
 type leaf struct {
 	hash   [32]byte
-	prefix uint64 // of SHA-256(entry.Key), big-endian; the rest is hashed again where two keys share it
-	next   *leaf  // in a bucket of merged
+	prefix uint64 // first 8 bytes of SHA-256(entry.Key), big-endian; the full hash is recomputed on a collision
+	next   *leaf  // the next leaf in the same bucket of merged
 	entry  Entry
 	owner  *ID
 }
 
-// content is the entry of l, nil when there is no leaf. It must not be written to.
+// content returns the entry of l, or nil if l is nil. The caller must not modify it.
 func (l *leaf) content() *Entry {
 	if l == nil {
 		return nil
@@ -58,7 +59,7 @@ func (l *leaf) content() *Entry {
 	return &l.entry
 }
 
-// record is the entry of l with its owner; the zero Record when there is no leaf.
+// record returns the entry of l with its owner, or the zero Record if l is nil.
 func (l *leaf) record() Record {
 	if l == nil {
 		return Record{}
@@ -66,7 +67,7 @@ func (l *leaf) record() Record {
 	return Record{*l.owner, &l.entry}
 }
 
-// nearest is the leaf that a search for key ends at; nil in an empty tree.
+// nearest returns the leaf at which a search for key ends, or nil in an empty tree.
 func (c child) nearest(key *[32]byte) *leaf {
 	for c.inner != nil {
 		if keyBit(key, c.inner.bit) {
@@ -109,7 +110,7 @@ func (c child) hash() *[32]byte {
 	return &c.leaf.hash
 }
 
-// edit is n if it may be changed in place, else a dirty copy.
+// edit returns n if it may be changed in place, and otherwise a dirty copy.
 func (n *inner) edit() *inner {
 	if n.dirty {
 		return n
@@ -126,7 +127,7 @@ func (n *inner) sum() {
 	n.expiring = n.left.expiring() || n.right.expiring()
 }
 
-// find is the leaf of key, whose hash is hash, or nil.
+// find returns the leaf of key, whose hash is hash, or nil.
 func (t *tree) find(key string, hash *[32]byte) *leaf {
 	if l := t.top.nearest(hash); l != nil && l.entry.Key == key {
 		return l
@@ -134,16 +135,16 @@ func (t *tree) find(key string, hash *[32]byte) *leaf {
 	return nil
 }
 
-// get is the entry under key, or nil. The entry must not be written to.
+// get returns the entry under key, or nil. The caller must not modify it.
 func (t *tree) get(key string) *Entry { return t.leaf(key).content() }
 
-// leaf is the leaf of key, or nil.
+// leaf returns the leaf of key, or nil.
 func (t *tree) leaf(key string) *leaf {
 	hash := wire.KeyHash(key)
 	return t.find(key, &hash)
 }
 
-// remove is t without key, and the entry that was there (nil when there was none).
+// remove returns t without key, and the removed entry or nil.
 func (t tree) remove(key string) (tree, *Entry) {
 	hash := wire.KeyHash(key)
 	l := t.find(key, &hash)
@@ -155,7 +156,7 @@ func (t tree) remove(key string) (tree, *Entry) {
 	return t, &l.entry
 }
 
-// without is c without the leaf that a search for key ends at.
+// without returns c without the leaf at which a search for key ends.
 func without(c child, key *[32]byte) child {
 	if c.leaf != nil {
 		return child{}
@@ -179,7 +180,7 @@ func without(c child, key *[32]byte) child {
 	return child{inner: n}
 }
 
-// count adds l, which may be nil, to what t counts, or with -1 takes it out.
+// count adds l to the totals of t if by is 1, and subtracts it if by is -1. l may be nil.
 func (t *tree) count(l *leaf, by int) {
 	if l == nil {
 		return
@@ -192,7 +193,7 @@ func (t *tree) count(l *leaf, by int) {
 	}
 }
 
-// seal brings every hash up to date and returns the root. After it nothing in t changes any more.
+// seal updates all dirty hashes and returns the root. Afterwards the nodes of t are immutable.
 func (t *tree) seal(h *wire.Hasher) Root {
 	if t.entries == 0 {
 		return Root{}
@@ -246,7 +247,7 @@ func (c child) eachLeaf(f func(*leaf)) {
 	f(c.leaf)
 }
 
-// since calls f for every entry with a version above from, in the order of their key hashes. It goes down only to these.
+// since calls f for every entry with a version above from, in the order of their key hashes. It skips other subtrees.
 func (t *tree) since(from Version, f func(*Entry)) {
 	if t.entries > 0 {
 		t.top.since(from, f)
@@ -264,7 +265,7 @@ func (c child) since(from Version, f func(*Entry)) {
 	}
 }
 
-// oldestTombstone is the smallest version of a tombstone; ok is false when there is none.
+// oldestTombstone returns the smallest version of a tombstone. ok is false if there is none.
 func (t *tree) oldestTombstone() (v Version, ok bool) {
 	if t.tombstones == 0 {
 		return 0, false
@@ -272,7 +273,7 @@ func (t *tree) oldestTombstone() (v Version, ok bool) {
 	return t.top.oldest(), true
 }
 
-// tombstonesTo lists those at or below version, in the order of their key hashes. It goes down only to these.
+// tombstonesTo returns the tombstones at or below version, in the order of their key hashes. It skips other subtrees.
 func (t *tree) tombstonesTo(version Version) []*Entry {
 	if t.tombstones == 0 {
 		return nil

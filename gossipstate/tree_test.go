@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slowRoot is the Merkle root by its definition.
+// slowRoot computes the Merkle root directly from its definition.
 func slowRoot(entries map[string]Entry) Root {
 	var leaves []wire.EntryHash
 	for key, e := range entries {
@@ -40,7 +40,7 @@ func slowRootOf(leaves []wire.EntryHash) Root {
 	return root(leaves)
 }
 
-func TestTheTreeIsItsSlowModel(t *testing.T) {
+func TestTreeMatchesTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var now tree
 		var owner ID

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// vector is what these tests need of a golden vector. Package wire reads all of them, every field.
+// vector holds the fields of a golden vector that these tests use. The tests of package wire check all fields.
 type vector struct {
 	Name, Kind, Network, Topic, Error string
 	Hex, Tail                         string
@@ -34,7 +34,7 @@ type vector struct {
 	}
 }
 
-// vectors are the golden vectors of one kind.
+// vectors returns the golden vectors of one kind.
 func vectors(t *testing.T, kind string) (found []vector) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/vectors.json")
@@ -63,7 +63,7 @@ func unhex(t *testing.T, s string) []byte {
 	return b
 }
 
-func TestTheTreeHasTheRootsOfTheVectors(t *testing.T) {
+func TestTreeRootsMatchTheVectors(t *testing.T) {
 	for _, v := range vectors(t, "root") {
 		t.Run(v.Name, func(t *testing.T) {
 			var tr tree
@@ -75,7 +75,7 @@ func TestTheTreeHasTheRootsOfTheVectors(t *testing.T) {
 				e, err := wire.UnmarshalEntry(element)
 				require.NoError(t, err)
 				tr, _ = tr.put(new(ID), e, new(wire.Hasher))
-				tr.seal(new(wire.Hasher)) // one by one: a tree that grows has the root of one that is built at once
+				tr.seal(new(wire.Hasher)) // seal after each entry: incremental hashing must give the same root
 				b = b[tag+n:]
 			}
 			root, want := tr.seal(new(wire.Hasher)), v.Expect.Root
@@ -86,7 +86,7 @@ func TestTheTreeHasTheRootsOfTheVectors(t *testing.T) {
 	}
 }
 
-func TestAnEmptyReplicaTakesTheSnapshotsOfTheVectorsAndNothingElse(t *testing.T) {
+func TestEmptyReplicaAppliesOnlyTheSnapshotVectors(t *testing.T) {
 	applied := 0
 	for _, v := range vectors(t, "update") {
 		if v.Error != "" {
@@ -113,7 +113,7 @@ func TestAnEmptyReplicaTakesTheSnapshotsOfTheVectorsAndNothingElse(t *testing.T)
 				require.NoError(t, err)
 				require.Equal(t, Gap, r.Outcome)
 			case err == nil:
-				require.Equal(t, Applied, r.Outcome) // a key that comes twice: the tree holds the later one
+				require.Equal(t, Applied, r.Outcome) // a key occurs twice, and the tree keeps the later entry
 			default:
 				require.ErrorIs(t, err, ErrRootMismatch)
 			}

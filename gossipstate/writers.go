@@ -79,7 +79,7 @@ func (w *Writers) sameRules(other *Writers) bool {
 	return maps.EqualFunc(cmp.Or(w, &none).rules, cmp.Or(other, &none).rules, slices.Equal)
 }
 
-// parseOwners reads owners of 32 bytes each. They must rise; else there are none.
+// parseOwners decodes a list of 32-byte owner IDs. It returns nil unless they are in ascending order.
 func parseOwners(value []byte) []ID {
 	if len(value)%len(ID{}) != 0 {
 		return nil
@@ -122,7 +122,7 @@ func (s *State) SetWriters(w *Writers) []Event {
 			})
 		}
 	}
-	turned(func(c *copyOf, l *leaf) { // out of where they are by the old rules
+	turned(func(c *copyOf, l *leaf) { // remove the leaves from where the old rules put them
 		if _, known := before[l.entry.Key]; !known {
 			before[l.entry.Key] = s.Visible(s.Get(l.entry.Key))
 		}

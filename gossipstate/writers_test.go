@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTheLongestPrefixSaysWhoWrites(t *testing.T) {
+func TestLongestPrefixDeterminesTheWriters(t *testing.T) {
 	a, b := ID{1}, ID{2}
 	w := newWriters(map[string][]ID{"app/": {a}, "app/x/": {a, b}, "frozen/": nil}, nil)
 	for key, want := range map[string][2]bool{
@@ -23,7 +23,7 @@ func TestTheLongestPrefixSaysWhoWrites(t *testing.T) {
 	require.True(t, (*Writers)(nil).Allow(a, "x"))
 }
 
-// drawWriters draws who of authors may write what.
+// drawWriters draws random write rules for authors.
 func drawWriters(t *rapid.T, authors []*author) *Writers {
 	rules := map[string][]ID{}
 	prefixes := rapid.SliceOfDistinct(rapid.SampledFrom([]string{"", "app/", "app/a"}), rapid.ID)
@@ -39,13 +39,13 @@ func drawWriters(t *rapid.T, authors []*author) *Writers {
 	return newWriters(rules, nil)
 }
 
-// Whatever was written under whatever rules, the view is the one of the entries whose owners may write them.
-func TestAnEntryWithoutRightNeverWins(t *testing.T) {
+// For any writes and any changes of the rules, the merged view has only entries that their owners may write.
+func TestEntryOfAForbiddenWriterNeverWins(t *testing.T) {
 	keys := []string{"a", "app/a", "app/b"}
 	checkMany(t, 1000, func(t *rapid.T) {
 		s := New(DefaultConfig(testDomain))
 		authors := []*author{newAuthor(1), newAuthor(2), newAuthor(3)}
-		seen := map[string]string{} // the view, by events alone
+		seen := map[string]string{} // the view, reconstructed from events
 		follow := func(events []Event) {
 			for _, e := range events {
 				switch e.Kind {
@@ -85,11 +85,12 @@ func TestAnEntryWithoutRightNeverWins(t *testing.T) {
 	})
 }
 
-// Rules hide entries and let them count again. Whoever wrote last knew of none that was hidden, and is read all the same.
-func TestWhatWasWrittenLastIsReadWhenTheRulesEnd(t *testing.T) {
+// Rules hide entries and reveal them again. The last write must win even over entries that were hidden when it was
+// made.
+func TestLastWriteWinsAfterTheRulesAreRemoved(t *testing.T) {
 	keys := []string{"a", "app/a", "app/b"}
 	checkMany(t, 1000, func(t *rapid.T) {
-		s := New(DefaultConfig(testDomain)) // of all: they hold the same
+		s := New(DefaultConfig(testDomain)) // all authors share this state
 		authors := []*author{newAuthor(1), newAuthor(2), newAuthor(3)}
 		for _, a := range authors {
 			a.state = s
@@ -138,7 +139,7 @@ func TestADeletedKeyStaysDeletedWhenTheRulesEnd(t *testing.T) {
 	require.Empty(t, read(a.state, "k"))
 }
 
-func TestWhoMayNotWriteAKeyCannotUseUpItsClock(t *testing.T) {
+func TestForbiddenWriterCannotExhaustAKeysClock(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	b.state = a.state
 	a.state.SetWriters(newWriters(map[string][]ID{"": {b.self.ID}}, nil))
@@ -150,7 +151,7 @@ func TestWhoMayNotWriteAKeyCannotUseUpItsClock(t *testing.T) {
 	require.EqualValues(t, 1<<20+1, a.state.Get("k").Entry.Clock)
 }
 
-func TestOffendingIsSettingWhatOneMayNotWrite(t *testing.T) {
+func TestUpdateThatSetsAForbiddenKeyIsOffending(t *testing.T) {
 	a := newAuthor(1)
 	s := New(DefaultConfig(testDomain))
 	update := func(keys ...string) *Update {
