@@ -195,10 +195,11 @@ func (t *candidates) reached(id peer.ID, worked []ma.Multiaddr) {
 	}
 }
 
-// retrySoon ends the backoff of the candidates whose dials have failed, because this machine's network has changed.
+// retrySoon ends the candidates' backoffs, because this machine's network has changed. That change may be why a dial has failed,
+// or why a connection has ended early.
 func (t *candidates) retrySoon(now time.Time) {
 	for _, c := range t.order {
-		if c.failures > 0 && !c.dialing {
+		if backsOff := c.failures > 0 || c.shortConns > 0; backsOff && !c.dialing {
 			c.due = minTime(c.due, now.Add(t.random(yield)))
 		}
 	}

@@ -479,3 +479,15 @@ func TestCompactionMovesCandidatesWithoutChangingThem(t *testing.T) {
 	require.Same(t, table.byPeer["0"], table.order[table.position("0")])
 	require.Equal(t, untouched.byPeer, table.byPeer)
 }
+
+// A laptop joins, and moves to another network a second later. Its neighbour would declare it dead during the backoff.
+func TestNetworkChangeEndsTheBackoffAfterAShortConnection(t *testing.T) {
+	table, lostAt := newTable(8), epoch.Add(time.Second)
+	table.offer(info("z", 1), epoch)
+	table.met("z", groupOf(info("z", 1).Addrs[0]), epoch)
+	table.lost(info("z", 1), lostAt)
+	require.Empty(t, table.next(1, lostAt.Add(yield), none, everyone))
+
+	table.retrySoon(lostAt)
+	require.Equal(t, []string{"z"}, ids(table.next(1, lostAt.Add(yield), none, everyone)))
+}
