@@ -72,7 +72,7 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	if s.link != nil && sending {
 		s.link.sendsSlowly = flow.Slow() || (s.link.sendsSlowly && flow.Rate() < policy.SlowRate)
 	}
-	t.starved = t.starved || h.Meter.ShortOfCPU(flow.Last) || h.Meter.Grace() > 0
+	t.starved = t.starved || h.Meter.ShortOfCPU(flow.Last) || h.Meter.WasStarved()
 	if s.link != nil && t.showsSlowLink() {
 		s.link.slow = SlowLink{s.peer, sending, flow}
 	}

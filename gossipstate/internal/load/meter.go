@@ -45,7 +45,8 @@ type Meter struct {
 	lag float64 // in seconds, at the time at
 	at  time.Time
 
-	mean time.Duration // delay of timers, including the wait for a CPU
+	mean time.Duration // delay of timers, including the wait for a CPU, and what Starve adds
+	own  time.Duration // the same without Starve
 	woke time.Time
 
 	surge   time.Duration // the grace for the longest recent wait; it falls to 0 within surgeFor
@@ -55,14 +56,20 @@ type Meter struct {
 // Woke records that a timer for due fired at now, when work waited for a CPU for the time queued. Call it at least once a second.
 func (m *Meter) Woke(due time.Time, queued time.Duration, now time.Time) {
 	m.Queued(queued, now)
-	off, over := min(max(now.Sub(due)+queued, 0), timerCap)-m.mean, meanDecay
-	if off > 0 {
-		over = meanRise
-	}
-	m.mean, m.woke = m.mean+off*min(max(now.Sub(m.woke), 0), timerSpan)/over, now
+	late, span := min(max(now.Sub(due)+queued, 0), timerCap), min(max(now.Sub(m.woke), 0), timerSpan)
+	m.mean, m.own, m.woke = averaged(m.mean, late, span), averaged(m.own, late, span), now
 	if surge := surgeGain * min(queued, timerCap); queued >= Starved && surge >= m.surgeLeft() {
 		m.surge, m.surgeAt = surge, now
 	}
+}
+
+// averaged returns a mean delay after timers have been late by the given amount for span.
+func averaged(mean, late, span time.Duration) time.Duration {
+	over := meanDecay
+	if late > mean {
+		over = meanRise
+	}
+	return mean + (late-mean)*span/over
 }
 
 // surgeLeft returns what remained of the surge when the last timer fired.
@@ -84,6 +91,9 @@ func (m *Meter) Queued(wait time.Duration, now time.Time) {
 
 // ShortOfCPU reports whether this node's own waits for a CPU may explain a late message, which then says nothing about the links.
 func (m *Meter) ShortOfCPU(now time.Time) bool { return m.Lag(now) >= SaturatedLag/2 }
+
+// WasStarved reports whether this node's own delays give it a Grace. Congestion, which Starve records, does not count.
+func (m *Meter) WasStarved() bool { return m.own > tolerated || m.surgeLeft() > 0 }
 
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {

@@ -63,3 +63,17 @@ func TestGraceGrowsWithTheWaitAndWithItsDuration(t *testing.T) {
 	}
 	require.Equal(t, 8*time.Second, lasting.Grace().Round(time.Millisecond))
 }
+
+// A slow connection delays acknowledgements, which gives a grace. It must still be reported as slow.
+func TestCongestionGivesGraceButIsNotStarvation(t *testing.T) {
+	var congested, starved Meter
+	congested.Starve()
+	congested.Woke(start, 0, start)
+	require.Positive(t, congested.Grace())
+	require.False(t, congested.WasStarved())
+
+	for passed := time.Duration(0); passed < time.Minute; passed += time.Second {
+		starved.Woke(start.Add(passed), 0, start.Add(passed+Starved))
+	}
+	require.True(t, starved.WasStarved())
+}
