@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// How soon 32 processes agree about one of them. docs/figures.md says how to run these benchmarks.
+// These benchmarks time how soon 32 processes agree on the status of one of them.
+// docs/internals/testing.md says how to run these benchmarks.
 
 const aliveNodes = 32
 

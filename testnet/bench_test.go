@@ -19,7 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// These benchmarks are of whole processes. docs/figures.md says how to run them.
+// These benchmarks are of whole processes. docs/internals/testing.md says how to run them.
 
 // BenchmarkUp measures the time from `testnet up` until all nodes have the same state.
 func BenchmarkUp(b *testing.B) {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the figures of docs/figures.md, in steps of at most 15 minutes. Run it on an otherwise idle Linux machine, as root, in a
 # clone with the whole history. It needs Go, iproute2 and nftables, and etcd and etcdctl for the step writes.
-# With WITH_RELEASE=1 it also measures the last release, which shows whether a change has made a figure worse.
+# With WITH_RELEASE=1 the steps of load and idle cost also measure the last release, which shows whether a change has made a figure worse.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -15,7 +15,7 @@ status=0
 compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@") || status=1; }
 
 step_world() { go test ./node -run WorldwideSpreading -count 1 -timeout 15m -v -world lone,many,large,loss,silent || status=1; }
-step_detection() { compare -contenders "$ours,memberlist" -measures crash,silent,freeze -faults 3 -freeze 4s; }
+step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
 step_curve() { compare -contenders "$ours,gossipsub" -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
