@@ -66,6 +66,7 @@ func helpOf(t *testing.T, path ...string) string {
 
 func TestHelpBeginsWithValidExamples(t *testing.T) {
 	top, _, _ := strings.Cut(helpOf(t), "Usage:")
+	top = strings.ReplaceAll(top, "\\\n", "") // as a shell joins lines
 	var shown []string
 	for _, m := range regexp.MustCompile(`(?m)^  p2pnode (.*)`).FindAllStringSubmatch(top, -1) {
 		c, args, err := (&app{out: io.Discard, err: io.Discard}).rootCommand().Find(strings.Fields(m[1]))
@@ -78,8 +79,8 @@ func TestHelpBeginsWithValidExamples(t *testing.T) {
 }
 
 func TestHelpOfRunBeginsWithTheUsualFlags(t *testing.T) {
-	first := regexp.MustCompile(`(?m)^ {6}--\S+`).FindAllString(helpOf(t, "run"), 5)
-	require.Equal(t, strings.Fields("--bootstrap --invite --profile --network --listen"), strings.Fields(strings.Join(first, "")))
+	first := regexp.MustCompile(`(?m)^ {6}--\S+`).FindAllString(helpOf(t, "run"), 6)
+	require.Equal(t, strings.Fields("--bootstrap --invite --link --profile --network --listen"), strings.Fields(strings.Join(first, "")))
 }
 
 func TestSettingsInHelpKeepTheirLines(t *testing.T) {
