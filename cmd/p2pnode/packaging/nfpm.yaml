@@ -25,6 +25,7 @@ contents:
   - { dst: /usr/share/doc/p2pnode, type: dir }
   - { src: README.md, dst: /usr/share/doc/p2pnode/README.md }
   - { src: docs, dst: /usr/share/doc/p2pnode/docs, type: tree }
+  - { src: .github, dst: /usr/share/doc/p2pnode/.github, type: tree }
   - { src: gossipstate, dst: /usr/share/doc/p2pnode/gossipstate, type: tree }
   - { src: LICENSE, dst: /usr/share/doc/p2pnode/LICENSE }
   - { src: LICENSE, dst: /usr/share/doc/p2pnode/copyright }
