@@ -59,7 +59,9 @@ func (h *Holder) maintainSurvey(now time.Time) {
 	if !h.env.Pushes() || !h.Me.Beating() {
 		return
 	}
-	plan := h.Survey.Step(survey.Input{Now: now, Peers: h.surveyedPeers(), Room: h.env.RoomForShortcuts(), Lag: h.Meter.Lag(now)})
+	plan := h.Survey.Step(survey.Input{
+		Now: now, Peers: h.surveyedPeers(), Alive: h.Live.Count(liveness.Alive), Room: h.env.RoomForShortcuts(), Lag: h.Meter.Lag(now),
+	})
 	for _, p := range h.Peers {
 		p.Shortcut = h.Survey.IsShortcut(p.Owner)
 	}

@@ -7,6 +7,7 @@
 //   - A round trip has changed much.
 //
 // On one site no connection is much shorter than a path, so nodes there publish when they or their peers join, and try no shortcuts.
+// While many members join, no connection is added to a list: each node would publish several lists, and all of them would be flooded.
 package survey
 
 import (
@@ -73,6 +74,8 @@ type Peer struct {
 type Input struct {
 	Now   time.Time
 	Peers []Peer
+	// Alive is how many members are alive.
+	Alive int
 	// Room is how many connections the node can add. It is negative if the node has too many.
 	Room int
 	// Lag is how long the node waits for a CPU, which would look like distance.
@@ -103,6 +106,7 @@ type Survey struct {
 	budget      *rate.Limiter
 	due         time.Time // of the next publication; zero if there is no reason for one
 	publishedAt time.Time
+	growth      growth
 	shortcuts
 }
 
@@ -127,6 +131,7 @@ func (s *Survey) Step(in Input) Plan {
 		return Plan{}
 	}
 	r := round{Survey: s, Input: in, published: s.node.Graph.List(s.node.Self)}
+	r.growth.observe(in.Alive, in.Now)
 	r.remember()
 	r.maintainShortcuts()
 	r.publishIfDue()
@@ -235,7 +240,7 @@ func (r *round) reasonOfLostEdges() reason {
 func (r *round) reasonOf(p Peer) reason {
 	old, listed := r.published.Find(p.ID.Short())
 	if !listed {
-		if r.isWanted(p) {
+		if !r.growth.isFast(r.Now) && r.isWanted(p) {
 			return improvement
 		}
 		return none

@@ -133,6 +133,40 @@ func TestRoundTripsAreRepublishedOnlyAfterASignificantChange(t *testing.T) {
 	}
 }
 
+func TestANodePublishesOneListAfterTheNetworkHasFormed(t *testing.T) {
+	s := newScene(0)
+	for peer := members; peer < members+10; peer++ {
+		s.in.Alive += 20
+		s.connect(peer, ms)
+		require.Zero(t, s.run(time.Second))
+	}
+	require.Equal(t, 1, s.run(growthFor+maxDelay+time.Second))
+	require.Len(t, s.graph.List(idOf(0)).Peers, len(s.in.Peers))
+}
+
+func TestSteadyJoinsDoNotKeepANodeOutOfTheGraph(t *testing.T) {
+	s := newScene(0)
+	s.in.Alive = 100
+	publications := 0
+	for range 6 {
+		s.in.Alive++
+		publications += s.run(time.Second)
+	}
+	require.Equal(t, 1, publications)
+}
+
+func TestALostEdgeIsWithdrawnWhileTheNetworkGrows(t *testing.T) {
+	s := newScene(0)
+	s.run(time.Minute)
+	s.disconnect(idOf(2))
+	for range 5 {
+		s.in.Alive += 20
+		s.run(time.Second)
+	}
+	_, listed := s.published(2)
+	require.False(t, listed)
+}
+
 func TestAFailingPeerIsAvoidedForAWhile(t *testing.T) {
 	s := newScene(0)
 	s.run(time.Minute)
