@@ -49,6 +49,7 @@ func crowdMeasures(o options) []measure {
 	}
 	form := crowdMeasure("form", 128, "from the first start until all nodes see all alive", []crowdColumn{
 		{"time", figure{name: "time", unit: "s", digits: 1, ratio: true}}, {"sent", figure{name: "sent", unit: "MiB", digits: 1, ratio: true}},
+		{"later", figure{name: "sent in the next 15 s", unit: "MiB", digits: 1, ratio: true}},
 	}, "-measure", "form")
 	form.tracking = true
 	return append(all, form)
