@@ -60,7 +60,8 @@ func (h *Holder) maintainSurvey(now time.Time) {
 		return
 	}
 	plan := h.Survey.Step(survey.Input{
-		Now: now, Peers: h.surveyedPeers(), Alive: h.Live.Count(liveness.Alive), Room: h.env.RoomForShortcuts(), Lag: h.Meter.Lag(now),
+		Now: now, Peers: h.surveyedPeers(), Alive: h.Live.Count(liveness.Alive), Room: h.env.RoomForShortcuts(),
+		Lag: h.Meter.Lag(now), Grace: h.Meter.Grace(),
 	})
 	for _, p := range h.Peers {
 		p.Shortcut = h.Survey.IsShortcut(p.Owner)

@@ -150,6 +150,8 @@ func (t *Tree) roleOf(l *link, r *route, now time.Time) role {
 		return child
 	case now.Before(r.grafts[l]):
 		return receiver
+	case !inGraph && t.carriesLists() && r.owner != t.node.Self: // a new network would send each first list over every connection
+		return bystander
 	case !inGraph && t.node.Holds(l.peer): // a suspect would get a copy from each of its peers, and probably read none
 		return receiver
 	case !r.inTree && t.isEdge(l):
@@ -159,6 +161,9 @@ func (t *Tree) roleOf(l *link, r *route, now time.Time) role {
 	}
 	return bystander
 }
+
+// carriesLists reports whether the topic is members, where only lists of peers are pushed. Those are not urgent.
+func (t *Tree) carriesLists() bool { return t.node.Topic == wire.Members }
 
 // isEdge reports whether l is in the graph. A flood uses only those links, because they connect all of it.
 func (t *Tree) isEdge(l *link) bool {
@@ -173,7 +178,7 @@ func (t *Tree) isEdge(l *link) bool {
 // sendsSecondCopy reports whether the protection that c gets from its second parent is worth the cost at present.
 func (t *Tree) sendsSecondCopy(c graph.Child, now time.Time) bool {
 	switch {
-	case t.node.Topic == wire.Members: // only lists of peers are pushed, and they are not urgent
+	case t.carriesLists():
 		return false
 	case t.meter.Overloaded(now):
 		return false

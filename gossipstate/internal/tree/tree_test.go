@@ -98,6 +98,21 @@ func TestMembersOutsideTheGraphGetAndSendChangesWithoutARepair(t *testing.T) {
 	}
 }
 
+func TestListsReachMembersOutsideTheGraphWithoutAFlood(t *testing.T) {
+	copies := map[string]int{}
+	for _, topic := range []string{"main", wire.Members} {
+		n := newOverlay(30)
+		for _, m := range n.members {
+			m.node.Topic = topic
+			n.graph.Set(m.id, graph.List{})
+		}
+		n.write(0, KeepFor)
+		require.Zero(t, n.behind(0, 1), topic)
+		copies[topic] = n.updates
+	}
+	require.Less(t, 2*copies[wire.Members], copies["main"])
+}
+
 func TestAConnectionOutsideTheGraphCarriesNoDuplicates(t *testing.T) {
 	n := newOverlay(20)
 	for i := range 10 {

@@ -116,7 +116,7 @@ func (r *round) startTrials() {
 	}
 	count := min(int(r.trialBudget.TokensAt(r.Now)), r.Room)
 	switch {
-	case count <= 0, len(r.trials) > 0, len(r.chosen) == MaxShortcuts, r.Lag > 0:
+	case count <= 0, len(r.trials) > 0, len(r.chosen) == MaxShortcuts:
 		return
 	case r.Now.Sub(r.inGraphSince) < trialsAfter, r.Now.Before(r.nextSearch):
 		return

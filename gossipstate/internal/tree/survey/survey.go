@@ -7,7 +7,7 @@
 //   - A round trip has changed much.
 //
 // On one site no connection is much shorter than a path, so nodes there publish when they or their peers join, and try no shortcuts.
-// While many members join, no connection is added to a list: each node would publish several lists, and all of them would be flooded.
+// While many members join, no connection is added to a list: each node would publish several lists, each of which goes to all members.
 package survey
 
 import (
@@ -78,9 +78,12 @@ type Input struct {
 	Alive int
 	// Room is how many connections the node can add. It is negative if the node has too many.
 	Room int
-	// Lag is how long the node waits for a CPU, which would look like distance.
-	Lag time.Duration
+	// Lag and Grace are the readings of the node's load.Meter.
+	Lag, Grace time.Duration
 }
+
+// isLate reports whether the node waits for a CPU, which would look like distance.
+func (in Input) isLate() bool { return in.Lag > 0 || in.Grace > 0 }
 
 // Plan is what the caller of Step must do, in this order.
 type Plan struct {
@@ -176,9 +179,11 @@ func (r *round) publishIfDue() {
 		r.due = r.Now.Add(time.Duration(r.rng.Int64N(int64(maxDelay))))
 	}
 	list := r.list(candidates) // which has them measured in time
+	awaitsMeasurements := len(list.Peers) < len(candidates) && r.Now.Sub(r.due) < trialTimeout
 	switch {
 	case r.Now.Before(r.due), r.Now.Sub(r.publishedAt) < minGap:
-	case why == brokenEdge || (len(r.trials) == 0 && r.takeBudget()):
+	case why == improvement && (awaitsMeasurements || len(r.trials) > 0): // another list would soon follow
+	case why == brokenEdge || r.takeBudget():
 		r.plan.Publish, r.publishedAt, r.due = &list, r.Now, time.Time{}
 	}
 }
@@ -240,7 +245,7 @@ func (r *round) reasonOfLostEdges() reason {
 func (r *round) reasonOf(p Peer) reason {
 	old, listed := r.published.Find(p.ID.Short())
 	if !listed {
-		if !r.growth.isFast(r.Now) && r.isWanted(p) {
+		if !r.isGrowing() && r.isWanted(p) {
 			return improvement
 		}
 		return none
@@ -256,7 +261,7 @@ func (r *round) reasonOf(p Peer) reason {
 		return brokenEdge
 	case claim.Avoid != old.Avoid:
 		return improvement
-	case r.Lag > 0, r.Now.Sub(r.publishedAt) < correctionGap:
+	case r.isLate(), r.Now.Sub(r.publishedAt) < correctionGap:
 		return none
 	case differMuch(claim.RoundTrip, old.RoundTrip):
 		return improvement
@@ -292,9 +297,12 @@ func (r *round) isWanted(p Peer) bool {
 	return !claim.Avoid && r.saves(p.ID, claim.RoundTrip)
 }
 
-// hasFarPeers reports whether a quarter of the listed peers are outside this node's site, by the latest measurements. Otherwise a long
-// path probably consists of round trips that were measured under load.
+// hasFarPeers reports whether a quarter of the listed peers are known to be outside this node's site, by the latest measurements.
+// Otherwise a long path probably consists of round trips that were measured under load.
 func (r *round) hasFarPeers() bool {
+	if r.isLate() {
+		return false
+	}
 	far := 0
 	for _, p := range r.Peers {
 		if _, listed := r.published.Find(p.ID.Short()); !listed {

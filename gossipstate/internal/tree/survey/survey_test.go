@@ -140,19 +140,34 @@ func TestANodePublishesOneListAfterTheNetworkHasFormed(t *testing.T) {
 		s.connect(peer, ms)
 		require.Zero(t, s.run(time.Second))
 	}
-	require.Equal(t, 1, s.run(growthFor+maxDelay+time.Second))
+	require.Equal(t, 1, s.run(maxPause+maxDelay+time.Second))
 	require.Len(t, s.graph.List(idOf(0)).Peers, len(s.in.Peers))
 }
 
 func TestSteadyJoinsDoNotKeepANodeOutOfTheGraph(t *testing.T) {
 	s := newScene(0)
-	s.in.Alive = 100
+	s.in.Alive = 1000
 	publications := 0
-	for range 6 {
+	for range 10 {
 		s.in.Alive++
 		publications += s.run(time.Second)
 	}
 	require.Equal(t, 1, publications)
+}
+
+func TestAStarvedNodeWaitsLongerForMembersToJoin(t *testing.T) {
+	s := newScene(0)
+	s.in.Alive, s.in.Grace = 20, 10*time.Second
+	require.Zero(t, s.run(s.in.Grace))
+	require.Equal(t, 1, s.run(minPause+maxDelay+time.Second))
+}
+
+func TestAListWaitsForAPeerThatIsNotMeasuredYetButNotForEver(t *testing.T) {
+	s := newScene(0)
+	delete(s.roundTrips, idOf(2))
+	require.Zero(t, s.run(trialTimeout))
+	require.Equal(t, 1, s.run(maxDelay+time.Second))
+	require.Len(t, s.graph.List(idOf(0)).Peers, EnoughEdges-1)
 }
 
 func TestALostEdgeIsWithdrawnWhileTheNetworkGrows(t *testing.T) {
@@ -208,6 +223,7 @@ func TestANodeTriesNoShortcutsWithoutNeedOrRoom(t *testing.T) {
 		"one site":               {0, func(*scene) {}},
 		"no room":                {200 * ms, func(s *scene) { s.in.Room = 0 }},
 		"waits for a CPU":        {200 * ms, func(s *scene) { s.in.Lag = 10 * ms }},
+		"was starved of CPU":     {200 * ms, func(s *scene) { s.in.Grace = time.Second }},
 		"its own peers are near": {200 * ms, func(s *scene) { s.roundTrips[idOf(firstRemote-1)] = ms }},
 		"the others have no room": {200 * ms, func(s *scene) {
 			for remote := firstRemote; remote < members; remote++ {
