@@ -29,6 +29,21 @@ func offeredItem(items []wire.Item, owner wire.ID) wire.Item {
 	return items[i]
 }
 
+// noteUnwanted records that the copy under d has arrived, but that this node refuses it or has a newer one. No sync waits for it then.
+// One that did would be repeated at once, for as long as the refusal lasts.
+func (s *Sync) noteUnwanted(topic string, d *wire.Digest) {
+	if s.link == nil || len(s.link.Offered[topic]) == 0 {
+		return
+	}
+	s.link.Offered[topic] = slices.DeleteFunc(s.link.Offered[topic], func(offered wire.Item) bool {
+		return offered.Owner == d.Owner && !isBefore(d.Item(), offered)
+	})
+}
+
+func isBefore(a, b wire.Item) bool {
+	return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Version, b.Version)) < 0
+}
+
 // lacksOffered reports whether this node has requested a copy in an overlapping sync of the peer, and does not hold it yet.
 func (s *Sync) lacksOffered(topic string) bool {
 	if s.link == nil { // a reader has no link to the member whose feed it reads
@@ -36,7 +51,7 @@ func (s *Sync) lacksOffered(topic string) bool {
 	}
 	return slices.ContainsFunc(s.link.Offered[topic], func(offered wire.Item) bool {
 		held, _ := s.h.topics[topic].State.Item(offered.Owner)
-		return cmp.Or(cmp.Compare(held.Generation, offered.Generation), cmp.Compare(held.Version, offered.Version)) < 0
+		return isBefore(held, offered)
 	})
 }
 

@@ -169,6 +169,9 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 	if h.cfg.ReadsOnly && h.discardDiverged(u.Topic, u.Update.Digest.Owner, err, now) {
 		outcome, _, err = h.Receive(h.topics[u.Topic], v, a, now)
 	}
+	if err == nil && outcome == gossipstate.Stale {
+		s.noteUnwanted(u.Topic, &u.Update.Digest)
+	}
 	switch {
 	case err == nil && outcome == gossipstate.Applied:
 		s.repaired++
