@@ -42,8 +42,13 @@ func ephemeralMembers(list *gossipstate.Access) map[peer.ID]gossipstate.Rule {
 	return all
 }
 
-// absences holds since when each ephemeral member has been missing.
-type absences map[peer.ID]time.Time
+// absence describes an ephemeral member that is missing.
+type absence struct {
+	since time.Time
+	left  bool // it has announced its departure
+}
+
+type absences map[peer.ID]absence
 
 // update records which members are missing at now, and returns those that self must retire. Of several authorities, the
 // first running one acts. An authority that has lost contact with most permanent members may be cut off itself, so it
@@ -62,16 +67,23 @@ func (a absences) update(self peer.ID, list *gossipstate.Access, members []repli
 			acts = false // an authority that has made no invite may run a release without them
 		}
 	}
-	maps.DeleteFunc(a, func(id peer.ID, _ time.Time) bool { return !ephemeral[id].Ephemeral })
+	maps.DeleteFunc(a, func(id peer.ID, _ absence) bool { return !ephemeral[id].Ephemeral })
 	for id := range ephemeral {
-		left := status[id] == "left"
-		switch since, missing := a[id]; {
+		last, missing := a[id]
+		left := last.left // a short membership.forget_after may have removed it from the members
+		if status[id] != "" {
+			left = status[id] == "left"
+		}
+		switch {
 		case !acts, status[id] == "alive", !left && permanent["dead"] >= permanent["alive"]:
 			delete(a, id)
 		case !missing:
-			a[id] = now
-		case now.Sub(since) >= silentGrace, left && now.Sub(since) >= leftGrace:
-			due = append(due, id)
+			a[id] = absence{now, left}
+		default:
+			a[id] = absence{last.since, left}
+			if now.Sub(last.since) >= silentGrace || (left && now.Sub(last.since) >= leftGrace) {
+				due = append(due, id)
+			}
 		}
 	}
 	return due
@@ -102,7 +114,7 @@ func (s *Service) maintain(ctx context.Context) error {
 			}
 			asked = time.Now()
 		}
-		maps.DeleteFunc(warned, func(id peer.ID, _ bool) bool { return absent[id].IsZero() })
+		maps.DeleteFunc(warned, func(id peer.ID, _ bool) bool { return absent[id].since.IsZero() })
 		for _, id := range due {
 			if _, missing := absent[id]; !missing {
 				continue
@@ -111,7 +123,7 @@ func (s *Service) maintain(ctx context.Context) error {
 				if !warned[id] {
 					s.Log.Warn("cannot retire an ephemeral member that has gone; will retry", "peer", id, "error", err)
 				}
-				absent[id], warned[id] = time.Now(), true
+				absent[id], warned[id] = absence{time.Now(), absent[id].left}, true
 			}
 		}
 	}

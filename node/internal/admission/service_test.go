@@ -146,6 +146,20 @@ func TestEphemeralMembersAreRetiredAfterTheyGo(t *testing.T) {
 	})
 }
 
+func TestAnEphemeralMemberThatHasLeftIsRetiredSoonEvenIfItIsForgottenFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(t, 2)
+		a, _ := serve(t, h[0], h[0].ID(), nil)
+		require.NoError(t, redeem(t, create(t, a, Options{Ephemeral: true}, h[0]), h[1]))
+		self, leaver := replica.Member{ID: h[0].ID(), Status: "alive"}, replica.Member{ID: h[1].ID(), Status: "left"}
+		absent, now := absences{}, time.Now()
+		require.Empty(t, absent.update(self.ID, a.Gate.List(), []replica.Member{self, leaver}, now))
+
+		due := absent.update(self.ID, a.Gate.List(), []replica.Member{self}, now.Add(leftGrace))
+		require.Equal(t, []peer.ID{leaver.ID}, due)
+	})
+}
+
 func TestMemberWithoutAuthorityIsReported(t *testing.T) {
 	var s Service
 	s.Authorities = []string{newPeer().String()}
