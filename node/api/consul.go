@@ -97,7 +97,7 @@ func (s *Server) consulServer(requests context.Context, routes http.Handler) *ht
 		admit(w, r, routes)
 	}))
 	server.ConnState = conns.Track
-	server.RegisterOnShutdown(func() { endWaits(errors.New("the node is stopping")) })
+	server.RegisterOnShutdown(func() { endWaits(consul.ErrStopping) })
 	return server
 }
 

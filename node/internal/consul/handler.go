@@ -5,6 +5,7 @@ package consul
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -20,6 +21,9 @@ import (
 
 // transferTimeout is how long a client may take to send a body or to read a response. Guess.
 const transferTimeout = time.Minute
+
+// ErrStopping is the answer of a node that is leaving its network.
+var ErrStopping = errors.New("the node is stopping")
 
 // Source provides the catalog. Its errors are answered with status 503.
 type Source interface {
@@ -120,6 +124,9 @@ func (h *Handler) read(w http.ResponseWriter, r *http.Request, route route) erro
 	v := view{query: q, datacenter: h.cfg.Datacenter}
 	if v.catalog, err = h.await(r.Context(), q); err != nil {
 		return unavailable(err)
+	}
+	if self := v.catalog.Self(); self != nil && self.Status == "left" { // clients fail if their agent's node is missing
+		return unavailable(ErrStopping)
 	}
 	if q.near != "" || route.path == coordinatesPath {
 		if v.coordinates, err = h.coordinates(r.Context()); err != nil {

@@ -244,6 +244,19 @@ func TestEveryRouteFailsUntilSynced(t *testing.T) {
 	}
 }
 
+func TestALeavingNodeRefusesQueriesInsteadOfOmittingItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := example()
+		blocking := fmt.Sprint("catalog/node/a?index=", s.Load().Index())
+		time.AfterFunc(time.Second, func() { s.apply(member(1, "a", "left")) })
+		for _, path := range []string{blocking, "catalog/nodes", "health/service/web"} {
+			w := s.do("GET", path)
+			require.Equal(t, http.StatusServiceUnavailable, w.Code, path)
+			require.Contains(t, w.Body.String(), "the node is stopping")
+		}
+	})
+}
+
 func TestQueryBlocksUntilItsResultChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := example()
