@@ -72,7 +72,8 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 				}, "one live generation of each node everywhere")
 			}
 			require.Greater(t, w.Generation(0), before)
-			w.converge(2)
+			w.awaitTrees() // until then, the nodes keep writing their round trips
+			w.converge(1)
 			for _, seen := range w.Transitions() {
 				require.NotEqual(t, liveness.Dead, seen.To, "node %d of node %d at %s; %s", seen.By, seen.Member, seen.At, w.seed())
 			}

@@ -128,10 +128,18 @@ func TestChangesOfABusyTopicSpreadQuicklyInFewBytes(t *testing.T) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
-			median, p99, bytes := c.run(t, 7, 32)
-			require.LessOrEqual(t, median, c.median)
-			require.LessOrEqual(t, p99, c.p99)
-			require.LessOrEqual(t, bytes, c.bytes)
+			networks := 1
+			if c.perSecond < 100 { // the p99 of so few changes is the slowest one, which varies by a factor of three
+				networks = 8
+			}
+			var sumOfP99 time.Duration
+			for i := range networks {
+				median, p99, bytes := c.run(t, uint64(7+i), 32)
+				require.LessOrEqual(t, median, c.median)
+				require.LessOrEqual(t, bytes, c.bytes)
+				sumOfP99 += p99
+			}
+			require.LessOrEqual(t, sumOfP99/time.Duration(networks), c.p99)
 		})
 	}
 }
