@@ -184,6 +184,9 @@ func (t *Table) maybeAccuse(m *member, now time.Time) []Transition {
 	case t.hasQuorum(m, c, now):
 		m.probe = nil
 		return nil
+	case m.status == Dead && !t.hasRoomForDead(m, now):
+		m.probe = nil
+		return nil
 	case m.probe == nil && now.Before(lead):
 		return nil
 	case m.probe == nil:
@@ -245,7 +248,7 @@ func (t *Table) confirmAt(m *member) time.Time {
 
 // accuse adds m to this node's accusations. It returns false if the list is full and no entry can be evicted.
 func (t *Table) accuse(m *member, c cause, now time.Time) bool {
-	if len(t.accused) >= MaxAccusations && !t.evictAccusation(now) {
+	if t.listIsFull() && !t.evictAccusation(m, now) {
 		t.counters.AccusationsFull++
 		if m.status == Alive && !m.unlisted {
 			m.unlisted = true
@@ -257,7 +260,7 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 	if c == swept {
 		t.sweep.tries++
 	}
-	m.cause, m.probe, m.separated = c, nil, true
+	m.cause, m.probe, m.separated, m.accusedAt = c, nil, true, now
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
 	t.accused, t.listDirty = append(t.accused, m.owner), true
 	t.addAccusation(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage, Refused: c == refused, Early: early}, now)
@@ -270,19 +273,6 @@ func (t *Table) clearUnlisted(m *member) {
 		m.unlisted = false
 		t.unlisted--
 	}
-}
-
-// evictAccusation withdraws the oldest accusation against a member that has been dead for more than a background
-// period. Every table has seen that death by now, so the member stays dead. It reports whether there was such an
-// accusation.
-func (t *Table) evictAccusation(now time.Time) bool {
-	for _, owner := range t.accused {
-		if m := t.members[owner]; m != nil && m.status == Dead && now.Sub(m.since) > t.period {
-			t.withdraw(m)
-			return true
-		}
-	}
-	return false
 }
 
 // ownAccusation returns this node's accusation against m, or nil.

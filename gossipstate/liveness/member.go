@@ -160,6 +160,7 @@ type member struct {
 	reprieveUntil time.Time // it answered a dial, and is not accused before this time
 	reprieves     int       // number of such reprieves since the newest proof of life
 	undialable    bool      // it was alive although the probe of a sweep failed
+	accusedAt     time.Time // when this node last added it to its accusations
 	unlisted      bool      // this node would accuse it, but the accusation list is full
 	separated     bool      // it became suspect as a neighbour, or this node accuses it: see checkMissedAnchor
 

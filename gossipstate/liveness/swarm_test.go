@@ -23,6 +23,8 @@ type swarm struct {
 	loss  float64
 	apart func(a, b int) bool // reports whether a and b are partitioned; may be nil
 
+	chainLength uint32 // how many beats a node can send after it starts
+
 	relayedBytes int
 	seen         []observation
 }
@@ -61,7 +63,7 @@ type swarmNode struct {
 const swarmStep = 10 * time.Millisecond
 
 func newSwarm(t *testing.T, n, degree int, seed uint64, change ...func(*Config)) *swarm {
-	s := &swarm{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: epoch, queue: map[time.Time][]func(){}}
+	s := &swarm{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: epoch, queue: map[time.Time][]func(){}, chainLength: 1024}
 	for i := range n {
 		s.nodes = append(s.nodes, &swarmNode{index: i, id: sha256.Sum256([]byte{byte(i), byte(i >> 8)})})
 	}
@@ -106,7 +108,7 @@ func (s *swarm) start(i int, change ...func(*Config)) {
 	n.t0 = s.now.Add(-time.Duration(s.rng.IntN(70)) * swarmStep)
 	n.digest = wire.Digest{Owner: n.id, Generation: n.digest.Generation + 1, Version: n.digest.Version, BeatInterval: interval}
 	seed := [16]byte{byte(i), byte(i >> 8), byte(n.digest.Generation)}
-	n.chain = NewChain(n.id, n.digest.Generation, seed, 1024)
+	n.chain = NewChain(n.id, n.digest.Generation, seed, s.chainLength)
 	n.digest.BeatAnchor, n.digest.BeatLength = n.chain.Anchor(), n.chain.Length()
 	s.publish(n, nil)
 	for _, j := range n.links {
