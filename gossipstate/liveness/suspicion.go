@@ -37,7 +37,10 @@ func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Tra
 	now = t.observe(now)
 	list = list[:min(len(list), MaxAccusations)]
 	if accuser == t.self {
-		t.published, t.listDirty, t.publishBy = slices.Clone(list), true, time.Time{}
+		if !slices.Equal(list, t.published) { // a change of another key must not postpone the next list
+			t.publishBy = time.Time{}
+		}
+		t.published, t.listDirty = slices.Clone(list), true
 		return nil
 	}
 	by := t.members[accuser]
