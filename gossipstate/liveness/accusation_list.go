@@ -18,7 +18,7 @@ func (t *Table) hasRoomForDead(m *member, now time.Time) bool {
 }
 
 // isDueForTurn reports whether another live member accuses the dead member m, and may be waiting for a quorum. An accusation does not show
-// whether its author still waits, so the time between two turns doubles. It starts anew for an accuser that has joined or returned.
+// whether its author still waits, so the time between two turns doubles. It is reset for an accuser that has joined or returned.
 func (t *Table) isDueForTurn(m *member, now time.Time) bool {
 	if m.suspicion == nil {
 		return false
