@@ -248,6 +248,14 @@ func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	c.since = time.Time{}
 }
 
+// lostLast records that the peer id, which has just been lost, was this node's last neighbour. The cause may be that this machine has
+// changed networks, and the others would declare it dead during a backoff. So the backoff begins only with the second short connection.
+func (t *candidates) lostLast(id peer.ID, now time.Time) {
+	if c := t.byPeer[id]; c.shortConns == 1 {
+		c.due = now.Add(t.yield(t.self < id))
+	}
+}
+
 // left records that id no longer takes part in this network, connected or not, and reports whether it did before. The
 // candidate is kept: a node that shuts down announces this before its connections close, and may restart.
 func (t *candidates) left(id peer.ID, now time.Time) bool {

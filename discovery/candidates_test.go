@@ -491,3 +491,20 @@ func TestNetworkChangeEndsTheBackoffAfterAShortConnection(t *testing.T) {
 	table.retrySoon(lostAt)
 	require.Equal(t, []string{"z"}, ids(table.next(1, lostAt.Add(yield), none, everyone)))
 }
+
+func TestLastNeighbourThatKeepsClosingConnectionsIsDialledWithBackoff(t *testing.T) {
+	table := newTable(8)
+	table.offer(info("z", 1), epoch)
+	connectAndLose := func(now time.Time) {
+		table.met("z", groupOf(info("z", 1).Addrs[0]), now)
+		table.lost(info("z", 1), now)
+		table.lostLast("z", now)
+	}
+
+	connectAndLose(epoch)
+	require.Equal(t, []string{"z"}, ids(table.next(1, epoch, none, everyone)))
+	table.dialed("z", true, true, epoch)
+
+	connectAndLose(epoch)
+	require.Empty(t, table.next(1, epoch.Add(dialRetry-1), none, everyone))
+}

@@ -281,6 +281,9 @@ func (c *connector) handle(e any) bool {
 		info := c.host.Peerstore().PeerInfo(e.Peer)
 		info.Addrs = boundAddrs(c.allowed(info.Addrs))
 		c.table.lost(info, time.Now())
+		if !slices.ContainsFunc(c.peers(), c.speaks) {
+			c.table.lostLast(info.ID, time.Now())
+		}
 		return true
 	}
 	return false

@@ -373,3 +373,15 @@ func TestOneNodeDialsAtOnceAndTheOtherLater(t *testing.T) {
 		within(t, 1500*time.Millisecond, "the second dials too", func() bool { return d.degree([]*node{o}) == 1 })
 	})
 }
+
+// A laptop joins through a relay, and moves to another network a second later. Its advertised addresses stay the same. Its only
+// neighbour would declare it dead during a backoff.
+func TestLastNeighbourIsRedialledWithoutBackoffAfterOneShortConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.start(2)
+		time.Sleep(time.Second)
+		require.NoError(t, c.nodes[1].Network().ClosePeer(c.nodes[0].ID()))
+		within(t, yield, "the nodes reconnected", func() bool { return connected(c.nodes, 1) })
+	})
+}
