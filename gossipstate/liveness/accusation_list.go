@@ -38,7 +38,7 @@ func (t *Table) isDueForTurn(m *member, now time.Time) bool {
 
 // evictionFor returns the member whose accusation gives way to one against m, or nil. It is the first in the list that has been dead
 // for more than a background period, by when other nodes have usually seen that death. It gives way to another dead member only after its
-// own turn has lasted as long.
+// own turn has lasted as long. If no dead member gives way, a suspect may: see stalledSuspect.
 func (t *Table) evictionFor(m *member, now time.Time) *member {
 	for _, owner := range t.accused {
 		listed := t.members[owner]
@@ -46,6 +46,25 @@ func (t *Table) evictionFor(m *member, now time.Time) *member {
 			continue
 		}
 		if m.status != Dead || now.Sub(listed.accusedAt) > t.period {
+			return listed
+		}
+	}
+	if m.status == Dead {
+		return nil
+	}
+	return t.stalledSuspect(m, now)
+}
+
+// stalledSuspect returns the first suspect in the list that has had no quorum for a background period, and was accused while m was still
+// alive. The other nodes may not know that suspect, so it must not block the verdict on a later failure. Two suspects cannot displace
+// each other, because only the one that failed later may do so.
+func (t *Table) stalledSuspect(m *member, now time.Time) *member {
+	for _, owner := range t.accused {
+		listed := t.members[owner]
+		if listed == nil || listed.status != Suspect {
+			continue
+		}
+		if now.Sub(listed.accusedAt) > t.period && m.heard.After(listed.accusedAt) {
 			return listed
 		}
 	}

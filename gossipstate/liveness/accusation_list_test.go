@@ -91,3 +91,23 @@ func TestNodeThatMissedAMassFailureGetsAQuorumForEachDeath(t *testing.T) {
 		s.runUntilAllAreDead(5 * time.Minute)
 	})
 }
+
+// After a flood of owners, one node may still hold members that the others have evicted. Its accusations against them never reach a quorum.
+func TestSuspectsThatOnlyOneNodeKnowsDoNotBlockItsAccusations(t *testing.T) {
+	forEachMassFailure(t, func(t *testing.T, s *swarm, resets bool) {
+		const lone, victim = 0, 3
+		for i := victim + 1; i < len(s.nodes); i++ {
+			s.kill(i, resets)
+			for _, n := range s.nodes[lone+1 : victim+1] {
+				n.table.Forget(s.nodes[i].id, s.now)
+			}
+		}
+		s.run(10 * time.Minute)
+		require.True(t, s.nodes[lone].table.listIsFull())
+		require.Zero(t, s.publicationsWithin(2*time.Minute), "the suspects do not take turns")
+
+		s.kill(victim, resets)
+		s.run(10 * time.Second)
+		require.Equal(t, victim, s.count(victim, Dead), "the nodes that list the victim as dead")
+	})
+}
