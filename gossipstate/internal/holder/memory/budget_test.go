@@ -127,6 +127,26 @@ func TestWhenSilentOwnersAreEvicted(t *testing.T) {
 	}
 }
 
+// Relays pass on the last beats of a flood minutes after it has ended.
+func TestLateRelayedBeatDoesNotPostponeEviction(t *testing.T) {
+	const lived, delay = 10 * time.Minute, 4 * time.Minute
+	owner, relay := wire.ID{1}, wire.ID{2}
+	b := newBudget(t, Config{Limit: 16}, liveness.DefaultConfig())
+	chain := liveness.NewChain(owner, 1, [16]byte{}, 1000)
+	d := statetest.Set(b.members().State, owner, "k", "")
+	d.Generation, d.BeatT0, d.BeatInterval = 1, uint64(start.UnixMilli()), time.Second
+	d.BeatAnchor, d.BeatLength = chain.Anchor(), chain.Length()
+	_, err := b.node.Table.Digest(d, liveness.Arrival{Heard: start}, start)
+	require.NoError(t, err)
+	outcome, _, err := b.node.Table.Beat(relay, chain.Beat(uint32(lived/time.Second)), start.Add(lived+delay))
+	require.NoError(t, err)
+	require.Equal(t, liveness.Fresh, outcome)
+	b.flood = flood{from: start, to: start.Add(lived)}
+
+	require.Empty(t, b.SilentOwners(start, start.Add(2*lived-time.Minute)))
+	require.Equal(t, []wire.ID{owner}, b.SilentOwners(start, start.Add(2*lived+time.Minute)))
+}
+
 func TestARejectedCopyIsRequestedOnceItFits(t *testing.T) {
 	owner, peer := wire.ID{1}, wire.ID{2}
 	b := newBudget(t, Config{Limit: 10_000}, liveness.DefaultConfig())

@@ -79,8 +79,10 @@ func (m *Budget) SilentOwners(began, now time.Time) []wire.ID {
 		if heard := m.node.Table.Heard(owner); m.flood.covers(heard) { // otherwise each node that passes a flood on would restart its wait
 			unheard = now.Sub(heard)
 		}
-		// This node was not listening before its start.
-		return min(unheard, now.Sub(began)) > max(minSilence, period, lived) && !m.node.Irreplaceable(owner)
+		unheard = min(unheard, now.Sub(began)) // this node was not listening before its start
+		// The time that the last beat spent in relays' queues was silence, not life.
+		delay := min(m.node.Table.RelayDelay(owner), lived)
+		return unheard > max(minSilence, period) && unheard+delay > lived-delay && !m.node.Irreplaceable(owner)
 	})
 	taken := totalFootprint(silent)
 	evict := m.free(silent, taken-max(m.Footprint()-taken, m.Limit/silentFraction), now)
