@@ -107,6 +107,9 @@ func (m *Monitor) ReadMembers() ([]Member, []liveness.Member) {
 	return m.members, m.neighbours
 }
 
+// Shrink releases the memory of forgotten members.
+func (m *Monitor) Shrink() { m.members = nil }
+
 // NoteTopics remembers the topics that members list. membership is a number that changes whenever the members may have.
 func (m *Monitor) NoteTopics(membership uint64, listed func() map[string]bool) {
 	if m.membership == membership {

@@ -85,6 +85,7 @@ func (h *Holder) shrink() {
 	h.Live.Shrink()
 	h.Admission.Shrink()
 	h.Disk.Shrink()
+	h.Contact.Shrink()
 	for _, tt := range h.all {
 		tt.State.Shrink()
 		tt.items.Shrink()

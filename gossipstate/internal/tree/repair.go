@@ -131,4 +131,5 @@ func (t *Tree) graftOverdue(l *link, now time.Time) {
 			l.graft(m.Owner)
 		}
 	}
+	l.missing = nil // an empty slice would keep its array
 }
