@@ -42,13 +42,14 @@ func (t *Table) OwnerTime(owner wire.ID, now time.Time) time.Time {
 	return now
 }
 
-// RelayDelay returns a lower bound for how old the newest beat of owner was at the time that Heard returns. In a large network a beat
-// may wait for a background period at each relay. The result is 0 if nothing is known of the owner's clock.
+// RelayDelay estimates how old the newest beat of owner was at the time that Heard returns. In a large network a beat may wait for a
+// background period at each relay. The result is 0 if nothing is known of the owner's clock. It is too high only if a peer has reported
+// a false Arrival.Beat.
 func (t *Table) RelayDelay(owner wire.ID) time.Duration {
 	m := t.members[owner]
 	if m == nil || m.reading.at.IsZero() {
 		return 0
 	}
-	next := max(m.verifier.index, m.reportedBeat) + 1
-	return max(0, m.reading.project(m.heard).Sub(m.beatDue(next)))
+	newest := min(max(m.verifier.index, m.reportedBeat), m.verifier.length)
+	return max(0, m.reading.project(m.heard).Sub(m.beatDue(newest+1)))
 }

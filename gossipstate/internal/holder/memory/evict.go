@@ -29,6 +29,8 @@ const (
 	// so a network that is not trusted waits at most for that of silenceMembers, which is ten minutes. Guess.
 	minSilence     = 5 * time.Minute
 	silenceMembers = 1300
+	// maxRelayDelay limits how much of an owner's life a lying peer can pass off as relay delay. It is that background period.
+	maxRelayDelay = 10 * time.Minute
 )
 
 // Reserve reports whether another owner's update with digest d may be applied, and returns the owners to evict first. Only owners that
@@ -81,7 +83,7 @@ func (m *Budget) SilentOwners(began, now time.Time) []wire.ID {
 		}
 		unheard = min(unheard, now.Sub(began)) // this node was not listening before its start
 		// The time that the last beat spent in relays' queues was silence, not life.
-		delay := min(m.node.Table.RelayDelay(owner), lived)
+		delay := min(m.node.Table.RelayDelay(owner), lived, maxRelayDelay)
 		return unheard > max(minSilence, period) && unheard+delay > lived-delay && !m.node.Irreplaceable(owner)
 	})
 	taken := totalFootprint(silent)
