@@ -21,6 +21,10 @@ const (
 	// unless this node has no neighbour. Jitter stretches each delay by up to 100%. An attempt costs about 1 KB.
 	BeatRetry    = 3 * time.Second
 	BeatRetryMax = time.Minute
+	// aloneSpeedup divides that delay just after this node has lost its last neighbour. If it has changed networks, a peer may refuse
+	// the new stream because its own, on the dead connection, is not late yet. The next attempt must come after that stream is late,
+	// and before the peer declares this node dead: by default, between 1.05 s and 5.5 s after the last beat.
+	aloneSpeedup = 2
 
 	// BeatTimeout is the deadline for one frame on a beat stream: three of the longest beat intervals.
 	BeatTimeout = 30 * time.Second
@@ -71,6 +75,7 @@ type Neighbours struct {
 	wanted  int
 	rng     *rand.Rand
 	opening int
+	lostAt  time.Time // when a stream with a neighbour last ended
 	surplus liveness.Surplus
 }
 
@@ -91,6 +96,9 @@ func (n *Neighbours) Open(v View) []*Peer {
 			p.beatsBackoff = 0
 		}
 		n.backOff(p, v.Now)
+		if have == 0 && v.Now.Before(n.lostAt.Add(BeatRetry)) {
+			p.BeatsAt = v.Now.Add(p.BeatsAt.Sub(v.Now) / aloneSpeedup)
+		}
 		peers = append(peers, p)
 	}
 	return peers
@@ -201,6 +209,7 @@ func (n *Neighbours) Ended(v View, p *Peer) {
 	if refused {
 		return
 	}
+	n.lostAt = v.Now
 	for _, other := range v.Peers {
 		if other.beatsBackoff > BeatRetry && other.BeatsAt.Sub(v.Now) > BeatRetry {
 			other.BeatsAt = v.Now.Add(time.Duration(n.rng.Int64N(int64(BeatRetry))))

@@ -41,8 +41,37 @@ func TestAPeerThatRefusesIsAskedLessOften(t *testing.T) {
 	n.Ended(f.View, f.peer(1))
 	f.Peers.Remove(ownerN(1))
 	require.Less(t, p.BeatsAt.Sub(f.Now), BeatRetry, "losing a neighbour resets the backoff")
+	f.advance(BeatRetry)
 	for range 3 {
 		refuse(BeatRetry) // a node without neighbours does not back off
+	}
+}
+
+// A laptop reconnects after a change of networks. Its peer still holds its own stream on the dead connection, and refuses the new one.
+func TestNodeWithoutNeighboursReplacesADeadStreamBeforeItIsDeclaredDead(t *testing.T) {
+	const detection = 5500 * time.Millisecond // with the default beat interval
+	interval := liveness.DefaultConfig().BeatInterval
+	laptop, server := newFixture(1), newFixture(1)
+	lastBeat, opens, admits := server.Now, laptop.neighbours(9), server.neighbours(0)
+	server.peer(1).StartBeats(&BeatStream{}, true, interval, lastBeat)
+	laptop.beat(false, laptop.peer(1))
+	opens.Ended(laptop.View, laptop.peer(1))
+	admittedAt := func(at time.Time) bool {
+		server.Now = at
+		return admits.Admits(server.View, server.peer(1), false)
+	}
+
+	for _, reconnected := range []time.Duration{0, interval, interval*3/2 - 1} {
+		for range 100 { // the delay is random
+			laptop.Now, laptop.peer(1).BeatsAt = lastBeat.Add(reconnected), time.Time{}
+			require.Len(t, opens.Open(laptop.View), 1)
+			opens.Opened()
+			require.False(t, admittedAt(laptop.Now))
+
+			retry := laptop.peer(1).BeatsAt
+			require.True(t, admittedAt(retry))
+			require.Less(t, retry.Sub(lastBeat), detection)
+		}
 	}
 }
 
