@@ -140,7 +140,9 @@ func startWine(t *testing.T) wine {
 	}
 	require.NoError(t, server("--persistent"))
 	t.Cleanup(func() { _, _ = server("--kill"), server("--wait") })
-	require.NoError(t, w.command(inTime(t), "wineboot", "--init").Run())
+	boot := w.command(inTime(t), "wineboot", "--init")
+	boot.Env, boot.Stderr = append(boot.Environ(), "WINEDEBUG=-all,err+all"), os.Stderr
+	require.NoError(t, boot.Run())
 
 	// Go's runtime calls ProcessPrng, which Wine 8 lacks. This library forwards it to RtlGenRandom.
 	const exports = "LIBRARY bcryptprimitives\nEXPORTS\nProcessPrng=advapi32.SystemFunction036\n"
@@ -151,8 +153,10 @@ func startWine(t *testing.T) wine {
 	return w
 }
 
+// command runs a Windows program and its children without address randomization. Debian's Wine has no preloader to reserve
+// the fixed addresses that it needs, so a process exits at once if Linux happens to place its heap there.
 func (w wine) command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, wineLoader, append([]string{program}, args...)...)
+	cmd := exec.CommandContext(ctx, "setarch", append([]string{"--addr-no-randomize", wineLoader, program}, args...)...)
 	cmd.Dir, cmd.Env = w.dir, w.env
 	return cmd
 }
