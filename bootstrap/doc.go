@@ -15,4 +15,6 @@
 // each address failed, in terms that an operator can act on.
 //
 // ReadPeers and WritePeers store the peer cache, with which a node rejoins its network after a restart.
+//
+// Not a supported API: it may change in any release.
 package bootstrap

@@ -34,7 +34,7 @@ func Dialable(texts []string) (entries []string, skipped []*AddrError) {
 	all := SplitList(texts)
 	for _, entry := range all {
 		_, err := ParseSeed(entry)
-		if e, ok := errors.AsType[*AddrError](err); ok && e.Slug == SlugUnusableMultiaddr {
+		if e, ok := errors.AsType[*AddrError](err); ok && e.Slug == slugUnusableMultiaddr {
 			skipped = append(skipped, e)
 		} else {
 			entries = append(entries, entry)

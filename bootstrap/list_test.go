@@ -24,7 +24,7 @@ func TestParseSeedsReadsPastedLists(t *testing.T) {
 		require.Len(t, skipped, skips, text)
 	}
 	for text, slug := range map[string]string{
-		browser: SlugUnusableMultiaddr, "# nothing": SlugBadMultiaddr, "": SlugBadMultiaddr, good + "\n" + good[:50]: SlugBadPeerID,
+		browser: slugUnusableMultiaddr, "# nothing": slugBadMultiaddr, "": slugBadMultiaddr, good + "\n" + good[:50]: slugBadPeerID,
 	} {
 		_, err := ParseSeeds([]string{text})
 		var fault *AddrError

@@ -36,10 +36,10 @@ func TestParseSeed(t *testing.T) {
 		require.Equal(t, want, fmt.Sprint(info.Addrs))
 	}
 	for text, slug := range map[string]string{
-		"": SlugBadMultiaddr, "4747": SlugBadMultiaddr, "10.0.0.256": SlugBadMultiaddr, idA[:20]: SlugBadMultiaddr, "boot.example:0": SlugBadMultiaddr, ":4747": SlugBadMultiaddr,
-		"http://boot.example:80": SlugBadMultiaddr, "a/tcp/1:80": SlugBadMultiaddr, idA: SlugBadMultiaddr,
-		"0.0.0.0:4747": SlugUnusableMultiaddr, "/ip4/127.0.0.1": SlugUnusableMultiaddr, "/ip4/127.0.0.1/tcp/1/ws": SlugUnusableMultiaddr,
-		"/ip4/127.0.0.1/tcp/1/p2p/": SlugMissingPeerID, "/ip4/127.0.0.1/tcp/1/p2p/" + idB + "/p2p-circuit": SlugMissingPeerID,
+		"": slugBadMultiaddr, "4747": slugBadMultiaddr, "10.0.0.256": slugBadMultiaddr, idA[:20]: slugBadMultiaddr, "boot.example:0": slugBadMultiaddr, ":4747": slugBadMultiaddr,
+		"http://boot.example:80": slugBadMultiaddr, "a/tcp/1:80": slugBadMultiaddr, idA: slugBadMultiaddr,
+		"0.0.0.0:4747": slugUnusableMultiaddr, "/ip4/127.0.0.1": slugUnusableMultiaddr, "/ip4/127.0.0.1/tcp/1/ws": slugUnusableMultiaddr,
+		"/ip4/127.0.0.1/tcp/1/p2p/": slugMissingPeerID, "/ip4/127.0.0.1/tcp/1/p2p/" + idB + "/p2p-circuit": slugMissingPeerID,
 	} {
 		_, err := ParseSeed(text)
 		var e *AddrError

@@ -16,10 +16,10 @@ import (
 
 // The slugs of AddrError are stable names for kinds of mistakes. Each has a help page.
 const (
-	SlugBadMultiaddr      = "bad-multiaddr"      // not a multiaddr at all
-	SlugMissingPeerID     = "missing-peer-id"    // the /p2p/ part is missing
-	SlugBadPeerID         = "bad-peer-id"        // the value after /p2p/ is not a peer ID
-	SlugUnusableMultiaddr = "unusable-multiaddr" // well-formed, but cannot be dialled
+	slugBadMultiaddr      = "bad-multiaddr"      // not a multiaddr at all
+	slugMissingPeerID     = "missing-peer-id"    // the /p2p/ part is missing
+	slugBadPeerID         = "bad-peer-id"        // the value after /p2p/ is not a peer ID
+	slugUnusableMultiaddr = "unusable-multiaddr" // well-formed, but cannot be dialled
 )
 
 // maxAddrLen is the maximum length of an address, in bytes. A relayed address with two peer IDs and a long name has
@@ -58,11 +58,11 @@ func parseParts(s string, parts []part) (peer.AddrInfo, error) {
 	}
 	addr, err := ma.NewMultiaddr(s)
 	if err != nil {
-		return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr: %v", quote(s), err)
+		return peer.AddrInfo{}, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr: %v", quote(s), err)
 	}
 	info, err := peer.AddrInfoFromP2pAddr(addr)
 	if err != nil || len(info.Addrs) != 1 {
-		return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr of a peer", quote(s))
+		return peer.AddrInfo{}, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr of a peer", quote(s))
 	}
 	return *info, nil
 }
@@ -92,7 +92,7 @@ func ParseSeed(s string) (peer.AddrInfo, error) {
 	}
 	if s != "" && s[0] != '/' && len(s) <= maxAddrLen {
 		if _, err := peer.Decode(s); err != nil {
-			return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintSeed, "bootstrap %s is neither HOST:PORT nor a multiaddr", quote(s))
+			return peer.AddrInfo{}, fault(slugBadMultiaddr, s, hintSeed, "bootstrap %s is neither HOST:PORT nor a multiaddr", quote(s))
 		}
 	}
 	parts, err := split(s)
@@ -104,7 +104,7 @@ func ParseSeed(s string) (peer.AddrInfo, error) {
 	}
 	addr, err := ma.NewMultiaddr(s)
 	if err != nil {
-		return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintSeed, "bootstrap %s is not a multiaddr: %v", quote(s), err)
+		return peer.AddrInfo{}, fault(slugBadMultiaddr, s, hintSeed, "bootstrap %s is not a multiaddr: %v", quote(s), err)
 	}
 	return peer.AddrInfo{Addrs: []ma.Multiaddr{addr}}, nil
 }
@@ -187,9 +187,9 @@ type part struct {
 func split(s string) ([]part, error) {
 	switch {
 	case s == "":
-		return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap address is empty")
+		return nil, fault(slugBadMultiaddr, s, hintForm, "bootstrap address is empty")
 	case len(s) > maxAddrLen:
-		return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s is %d bytes long, the limit is %d", quote(s), len(s), maxAddrLen)
+		return nil, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s is %d bytes long, the limit is %d", quote(s), len(s), maxAddrLen)
 	case s[0] != '/':
 		return nil, notMultiaddr(s)
 	}
@@ -203,11 +203,11 @@ func split(s string) ([]part, error) {
 		protocol := ma.ProtocolWithName(name)
 		switch {
 		case name == "":
-			return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s has nothing between two slashes", quote(s))
+			return nil, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s has nothing between two slashes", quote(s))
 		case protocol.Code == 0:
-			return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not the name of a protocol", quote(s), quote(name))
+			return nil, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not the name of a protocol", quote(s), quote(name))
 		case protocol.Path:
-			return nil, fault(SlugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", quote(s), name)
+			return nil, fault(slugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", quote(s), name)
 		}
 		fields = fields[1:]
 		var value string
@@ -223,7 +223,7 @@ func split(s string) ([]part, error) {
 		parts = append(parts, part{protocol, value})
 	}
 	if len(parts) == 0 {
-		return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s has no address in it", quote(s))
+		return nil, fault(slugBadMultiaddr, s, hintForm, "bootstrap %s has no address in it", quote(s))
 	}
 	return parts, nil
 }
@@ -231,14 +231,14 @@ func split(s string) ([]part, error) {
 // notMultiaddr returns the error for an address that does not start with a slash.
 func notMultiaddr(s string) *AddrError {
 	if _, err := peer.Decode(s); err == nil {
-		return fault(SlugBadMultiaddr, s, "write /ip4/ADDRESS/tcp/4747/p2p/"+s, "bootstrap %s is a peer id without an address", quote(s))
+		return fault(slugBadMultiaddr, s, "write /ip4/ADDRESS/tcp/4747/p2p/"+s, "bootstrap %s is a peer id without an address", quote(s))
 	}
 	host, port, ok := splitHostPort(s)
 	if !ok {
-		return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr: it does not start with a slash", quote(s))
+		return fault(slugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr: it does not start with a slash", quote(s))
 	}
 	hint := fmt.Sprintf("write %s/tcp/%s/p2p/PEER-ID; run 'p2pnode id --addrs' on the other node to list its addresses", host, port)
-	return fault(SlugBadMultiaddr, s, hint, "bootstrap %s is a host:port, not a multiaddr", quote(s))
+	return fault(slugBadMultiaddr, s, hint, "bootstrap %s is a host:port, not a multiaddr", quote(s))
 }
 
 // splitHostPort splits HOST:PORT, and returns the host as the start of a multiaddr, such as /dns/example.org.
@@ -264,9 +264,9 @@ func notInHost(r rune) bool {
 
 func missingValue(s, name string) *AddrError {
 	if name == "p2p" {
-		return fault(SlugMissingPeerID, s, "add the peer's id", "bootstrap %s has nothing after /p2p/", s)
+		return fault(slugMissingPeerID, s, "add the peer's id", "bootstrap %s has nothing after /p2p/", s)
 	}
-	return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s ends after /%s, without its value", quote(s), name)
+	return fault(slugBadMultiaddr, s, hintForm, "bootstrap %s ends after /%s, without its value", quote(s), name)
 }
 
 // checkValue returns an error if value is not valid for the named protocol.
@@ -292,7 +292,7 @@ func checkValue(s, name, value string) error {
 	case "dns", "dns4", "dns6", "dnsaddr":
 		want = "a host name"
 	}
-	return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not %s", quote(s), quote(value), want)
+	return fault(slugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not %s", quote(s), quote(value), want)
 }
 
 // checkPeerID returns an error if value is not a valid peer ID. The text form has no checksum, so a typo is detected
@@ -321,5 +321,5 @@ func checkPeerID(s, value string) error {
 	case len(value) > ed25519:
 		why = "too long: was something added when it was copied?"
 	}
-	return fault(SlugBadPeerID, s, hintWholeID, "%s is not a peer id (%s)", quote(value), why)
+	return fault(slugBadPeerID, s, hintWholeID, "%s is not a peer id (%s)", quote(value), why)
 }

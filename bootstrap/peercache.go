@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// maxCacheBytes bounds the size of the file. MaxPeers entries of the largest size take 2.3 MiB: discovery keeps
+	// maxCacheBytes bounds the size of the file. maxPeers entries of the largest size take 2.3 MiB: discovery keeps
 	// addresses of up to 128 bytes, in which two bytes may expand to /p2p-webrtc-direct, and one byte of a name to
 	// \u0001.
 	maxCacheBytes = 4 << 20
 	maxCacheAddrs = 16
 
-	// MaxPeers is the maximum number of peers in a peer cache. It is a guess: one reachable peer is enough.
-	MaxPeers = 128
+	// maxPeers is the maximum number of peers in a peer cache. It is a guess: one reachable peer is enough.
+	maxPeers = 128
 
 	cacheFormat = 1
 )
@@ -39,21 +39,21 @@ type Peer struct {
 	Chosen   bool      // this node selected it as a neighbour, rather than only accepting it
 }
 
-// DamagedError means that a peer cache could not be parsed. The file is renamed, and the node can start without it.
-type DamagedError struct {
+// damagedError means that a peer cache could not be parsed. The file is renamed, and the node can start without it.
+type damagedError struct {
 	Path  string
 	Aside string // the file's new path; "" if it could not be renamed
 	Err   error  // what is wrong with it
 }
 
-func (e *DamagedError) Error() string {
+func (e *damagedError) Error() string {
 	if e.Aside == "" {
 		return fmt.Sprintf("the peer cache %s is damaged: %v", e.Path, e.Err)
 	}
 	return fmt.Sprintf("the peer cache %s is damaged: %v; it was renamed to %s", e.Path, e.Err, e.Aside)
 }
 
-func (e *DamagedError) Unwrap() error { return e.Err }
+func (e *damagedError) Unwrap() error { return e.Err }
 
 // cacheFile is the content of the file. It is JSON so that users can read it.
 type cacheFile struct {
@@ -72,7 +72,7 @@ type cacheEntry struct {
 
 // ReadPeers reads a peer cache, in the order in which it was written. It returns no peers if the file does not exist.
 // Times after now are treated as now. A damaged file is renamed to <path>.damaged, replacing any earlier one, and the
-// error is a *DamagedError. Other errors come from the file system. After any error the node can continue without
+// error is a *damagedError. Other errors come from the file system. After any error the node can continue without
 // cached peers.
 func ReadPeers(path string, now time.Time) ([]Peer, error) {
 	f, err := os.Open(path)
@@ -91,7 +91,7 @@ func ReadPeers(path string, now time.Time) ([]Peer, error) {
 	if err == nil {
 		return peers, nil
 	}
-	damaged := &DamagedError{Path: path, Aside: path + ".damaged", Err: err}
+	damaged := &damagedError{Path: path, Aside: path + ".damaged", Err: err}
 	if err := os.Rename(path, damaged.Aside); err != nil {
 		damaged.Aside = ""
 	}
@@ -109,8 +109,8 @@ func decodePeers(text []byte, now time.Time) ([]Peer, error) {
 	if m.Format != cacheFormat {
 		return nil, fmt.Errorf("unsupported format %d, want %d", m.Format, cacheFormat)
 	}
-	if len(m.Peers) > MaxPeers {
-		return nil, fmt.Errorf("it has %d peers, the limit is %d", len(m.Peers), MaxPeers)
+	if len(m.Peers) > maxPeers {
+		return nil, fmt.Errorf("it has %d peers, the limit is %d", len(m.Peers), maxPeers)
 	}
 	peers := make([]Peer, 0, len(m.Peers))
 	for i, p := range m.Peers {
@@ -156,11 +156,11 @@ func past(t, now time.Time) time.Time {
 	return t
 }
 
-// WritePeers atomically replaces the peer cache with the first MaxPeers peers, so a crash leaves either the old or the
+// WritePeers atomically replaces the peer cache with the first maxPeers peers, so a crash leaves either the old or the
 // new file. The file has mode 0600.
 func WritePeers(path string, peers []Peer) error {
 	m := cacheFile{Format: cacheFormat, Peers: []cacheEntry{}}
-	for _, p := range peers[:min(len(peers), MaxPeers)] {
+	for _, p := range peers[:min(len(peers), maxPeers)] {
 		m.Peers = append(m.Peers, encodePeer(p))
 	}
 	if err := atomicfile.Replace(path, func(w io.Writer) error {

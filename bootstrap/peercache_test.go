@@ -59,14 +59,14 @@ func TestPeerCacheSizeIsBounded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "peers.json")
-			peers := remembered(t, MaxPeers+10)
+			peers := remembered(t, maxPeers+10)
 			for i := range peers {
 				peers[i].Info.Addrs = slices.Repeat([]ma.Multiaddr{ma.StringCast(long)}, maxCacheAddrs+10)
 			}
 			require.NoError(t, WritePeers(path, peers))
 			got, err := ReadPeers(path, noon)
 			require.NoError(t, err, "what is written at most can be read")
-			require.Len(t, got, MaxPeers)
+			require.Len(t, got, maxPeers)
 			require.Len(t, got[0].Info.Addrs, maxCacheAddrs)
 		})
 	}
@@ -83,7 +83,7 @@ func TestDamagedPeerCacheIsReportedAndRenamed(t *testing.T) {
 		"no peer id":     `{"format":1,"peers":[{"id":"me","addrs":["/ip4/192.0.2.1/tcp/1"]}]}`,
 		"no address":     `{"format":1,"peers":[{"id":"` + id.String() + `"}]}`,
 		"no multiaddr":   strings.Replace(`{"format":1,"peers":[`+one+`]}`, "/ip4/", "ip4:", 1),
-		"too many":       `{"format":1,"peers":[` + strings.Repeat(one+",", MaxPeers) + one + `]}`,
+		"too many":       `{"format":1,"peers":[` + strings.Repeat(one+",", maxPeers) + one + `]}`,
 		"too long":       `{"format":1,"peers":[` + one + `]}` + strings.Repeat(" ", maxCacheBytes),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestDamagedPeerCacheIsReportedAndRenamed(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 			peers, err := ReadPeers(path, noon)
 			require.Empty(t, peers)
-			var damaged *DamagedError
+			var damaged *damagedError
 			require.ErrorAs(t, err, &damaged)
 			require.ErrorContains(t, err, path)
 			kept, err := os.ReadFile(damaged.Aside)

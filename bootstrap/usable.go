@@ -21,15 +21,15 @@ func checkUsable(s string, parts []part) error {
 	}
 	switch {
 	case len(rest) == 0:
-		return fault(SlugMissingPeerID, s, hintPeerID, "bootstrap %s has no /p2p/ part", s)
+		return fault(slugMissingPeerID, s, hintPeerID, "bootstrap %s has no /p2p/ part", s)
 	case rest[0].protocol.Code == ma.P_CIRCUIT:
-		return fault(SlugUnusableMultiaddr, s, "write /p2p/RELAY-ID/p2p-circuit/p2p/PEER-ID",
+		return fault(slugUnusableMultiaddr, s, "write /p2p/RELAY-ID/p2p-circuit/p2p/PEER-ID",
 			"bootstrap %s does not name the relay before /p2p-circuit", s)
 	case rest[0].protocol.Code != ma.P_P2P:
-		return fault(SlugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", s, rest[0].protocol.Name)
+		return fault(slugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", s, rest[0].protocol.Name)
 	}
 	if parts[0].protocol.Code == ma.P_DNSADDR && len(rest) > 1 && rest[1].protocol.Code == ma.P_CIRCUIT {
-		return fault(SlugUnusableMultiaddr, s, "put the relayed address into the DNS record, or name the relay by /dns",
+		return fault(slugUnusableMultiaddr, s, "put the relayed address into the DNS record, or name the relay by /dns",
 			"bootstrap %s: libp2p does not look up /dnsaddr for a relay", s)
 	}
 	return checkAfterID(s, rest[1:])
@@ -41,12 +41,12 @@ func checkAfterID(s string, rest []part) error {
 	case len(rest) == 0:
 		return nil
 	case rest[0].protocol.Code != ma.P_CIRCUIT:
-		return fault(SlugUnusableMultiaddr, s, "end the address after the peer's id",
+		return fault(slugUnusableMultiaddr, s, "end the address after the peer's id",
 			"bootstrap %s has an unexpected /%s after the peer's id", s, rest[0].protocol.Name)
 	case len(rest) == 1:
-		return fault(SlugMissingPeerID, s, hintPeerID, "bootstrap %s has no /p2p/ part after /p2p-circuit", s)
+		return fault(slugMissingPeerID, s, hintPeerID, "bootstrap %s has no /p2p/ part after /p2p-circuit", s)
 	case rest[1].protocol.Code != ma.P_P2P || len(rest) > 2:
-		return fault(SlugUnusableMultiaddr, s, "write /p2p/RELAY-ID/p2p-circuit/p2p/PEER-ID",
+		return fault(slugUnusableMultiaddr, s, "write /p2p/RELAY-ID/p2p-circuit/p2p/PEER-ID",
 			"bootstrap %s has more than a peer's id after /p2p-circuit", s)
 	}
 	return nil
@@ -66,9 +66,9 @@ func checkHop(s string, parts []part) ([]part, error) {
 			return parts[1:], nil // the transport is in the DNS record
 		}
 	case ma.P_P2P:
-		return nil, fault(SlugUnusableMultiaddr, s, hintForm, "bootstrap %s has no address before /p2p/", s)
+		return nil, fault(slugUnusableMultiaddr, s, hintForm, "bootstrap %s has no address before /p2p/", s)
 	default:
-		return nil, fault(SlugUnusableMultiaddr, s, "start with /ip4, /ip6, /dns, /dns4, /dns6 or /dnsaddr",
+		return nil, fault(slugUnusableMultiaddr, s, "start with /ip4, /ip6, /dns, /dns4, /dns6 or /dnsaddr",
 			"bootstrap %s starts with /%s, not with a host", s, host.protocol.Name)
 	}
 	return checkTransport(s, host, parts[1:])
@@ -81,12 +81,12 @@ func checkIP(s, value string) error {
 	}
 	switch {
 	case ip.IsUnspecified():
-		return fault(SlugUnusableMultiaddr, s, "write the address of the other machine, or 127.0.0.1 for this one",
+		return fault(slugUnusableMultiaddr, s, "write the address of the other machine, or 127.0.0.1 for this one",
 			"%s is an address to listen on and can't be dialled", value)
 	case ip.Is6() && ip.IsLinkLocalUnicast():
-		return fault(SlugUnusableMultiaddr, s, "use another address of that machine", "%s is a link-local address, which libp2p does not dial", value)
+		return fault(slugUnusableMultiaddr, s, "use another address of that machine", "%s is a link-local address, which libp2p does not dial", value)
 	case ip.IsMulticast():
-		return fault(SlugUnusableMultiaddr, s, "write the address of one machine", "%s is a multicast address and can't be dialled", value)
+		return fault(slugUnusableMultiaddr, s, "write the address of one machine", "%s is a multicast address and can't be dialled", value)
 	}
 	return nil
 }
@@ -98,22 +98,22 @@ func checkTransport(s string, host part, parts []part) ([]part, error) {
 	}
 	at := "/" + host.protocol.Name + "/" + host.value
 	if ends(0) {
-		return nil, fault(SlugUnusableMultiaddr, s, "add /tcp/PORT or /udp/PORT/quic-v1 after "+at, "bootstrap %s has no transport", s)
+		return nil, fault(slugUnusableMultiaddr, s, "add /tcp/PORT or /udp/PORT/quic-v1 after "+at, "bootstrap %s has no transport", s)
 	}
 	code, port := parts[0].protocol.Code, parts[0].value
 	switch {
 	case code != ma.P_TCP && code != ma.P_UDP:
 		return nil, unsupported(s, parts[0])
 	case port == "0":
-		return nil, fault(SlugUnusableMultiaddr, s, "write the port that the other node listens on", "bootstrap %s: port 0 can't be dialled", s)
+		return nil, fault(slugUnusableMultiaddr, s, "write the port that the other node listens on", "bootstrap %s: port 0 can't be dialled", s)
 	case code == ma.P_TCP && ends(1):
 		return parts[1:], nil
 	case code == ma.P_TCP:
 		return nil, unsupported(s, parts[1])
 	case ends(1):
-		return nil, fault(SlugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "bootstrap %s: /udp/%s alone is not a transport", s, port)
+		return nil, fault(slugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "bootstrap %s: /udp/%s alone is not a transport", s, port)
 	case parts[1].protocol.Code == ma.P_QUIC:
-		return nil, fault(SlugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "/udp/%s/quic is the old QUIC name", port)
+		return nil, fault(slugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "/udp/%s/quic is the old QUIC name", port)
 	case parts[1].protocol.Code != ma.P_QUIC_V1:
 		return nil, unsupported(s, parts[1])
 	case !ends(2):
@@ -123,5 +123,5 @@ func checkTransport(s string, host part, parts []part) ([]part, error) {
 }
 
 func unsupported(s string, p part) *AddrError {
-	return fault(SlugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", s, p.protocol.Name)
+	return fault(slugUnusableMultiaddr, s, hintTransports, "bootstrap %s: this node can't dial /%s", s, p.protocol.Name)
 }

@@ -48,6 +48,7 @@ type candidate struct {
 	lostChosen bool      // it was a chosen neighbour when it was lost, and so is dialled for partition repair
 	chosen     bool      // it is a neighbour because this node chose it
 	chosenAt   time.Time // when it was chosen or dialled as a replacement; zero if neither happened on this connection
+	departed   bool      // it has said goodbye, and has not connected since
 	proven     bool      // it was chosen for provenAfter, or in an earlier run
 
 	due         time.Time // earliest time for the next dial
@@ -75,7 +76,7 @@ func (c *candidate) seat() seat { return seat{c.id, c.group} }
 
 // credible reports whether c may enter a view: some node was connected to it recently, and after the last failed dial.
 func (c *candidate) credible(now time.Time) bool {
-	return now.Sub(c.heard) <= staleAfter && (c.failures == 0 || c.heard.After(c.failedAt))
+	return !c.departed && now.Sub(c.heard) <= staleAfter && (c.failures == 0 || c.heard.After(c.failedAt))
 }
 
 // forgotten reports whether no peer has mentioned c for forgetAfter.
@@ -158,7 +159,7 @@ func (t *candidates) setGroup(c *candidate, group string, seen bool) {
 func (t *candidates) resample() {
 	var seats []seat
 	for _, c := range t.order {
-		if c.failures == 0 && (c.ours || c.record != nil) {
+		if c.failures == 0 && !c.departed && (c.ours || c.record != nil) {
 			seats = append(seats, c.seat())
 		}
 	}
@@ -180,7 +181,7 @@ func (t *candidates) met(id peer.ID, group string, now time.Time) *candidate {
 	c := t.entry(id, now)
 	c.heard, c.failures = now, 0
 	if c.since.IsZero() {
-		c.since = now
+		c.since, c.departed = now, false
 	}
 	t.setGroup(c, group, true)
 	c.ours = true
@@ -272,6 +273,17 @@ func (t *candidates) left(id peer.ID, now time.Time) bool {
 	return true
 }
 
+// setDeparted records that id has said goodbye, or that it is running again.
+func (t *candidates) setDeparted(id peer.ID, departed bool, now time.Time) {
+	if !departed && t.byPeer[id] == nil {
+		return
+	}
+	t.entry(id, now).departed = departed // its addresses may be offered later
+	if departed && t.view.drop(id) {
+		t.resample()
+	}
+}
+
 // forget drops the candidates that no peer has mentioned for forgetAfter, except those in the peer cache: during a
 // partition no peer mentions the nodes on the other side.
 func (t *candidates) forget(now time.Time, links links) {
@@ -321,6 +333,8 @@ func (t *candidates) worth(c *candidate) int {
 		return 4
 	case t.view.has(c.id):
 		return 3
+	case c.departed:
+		return 0
 	case !c.lostAt.IsZero():
 		return 2
 	case c.failures == 0:

@@ -288,21 +288,21 @@ func TestExcessChosenNeighboursAreReleasedOnceOld(t *testing.T) {
 func TestForgetDropsCandidatesThatAreNoLongerAdvertised(t *testing.T) {
 	table := newTable(256)
 	table.lost(info("lost first", 1), epoch)
-	for i := range MaxRemembered {
+	for i := range maxRemembered {
 		table.lost(info(fmt.Sprint(i), 1), epoch.Add(1))
 	}
 	table.offer(info("heard of", 1), epoch)
 	table.offer(info("here", 1), epoch)
 	table.offer(info("fresh", 1), epoch.Add(forgetAfter))
 	table.forget(epoch.Add(forgetAfter), none)
-	require.Len(t, table.byPeer, MaxRemembered+4)
+	require.Len(t, table.byPeer, maxRemembered+4)
 	table.forget(epoch.Add(forgetAfter+2), func(id peer.ID) link {
 		if id == "here" {
 			return outbound
 		}
 		return disconnected
 	})
-	require.Len(t, table.byPeer, MaxRemembered+2)
+	require.Len(t, table.byPeer, maxRemembered+2)
 	require.NotContains(t, table.byPeer, peer.ID("lost first"))
 	require.NotContains(t, table.byPeer, peer.ID("heard of"))
 }
@@ -507,4 +507,39 @@ func TestLastNeighbourThatKeepsClosingConnectionsIsDialledWithBackoff(t *testing
 
 	connectAndLose(epoch)
 	require.Empty(t, table.next(1, epoch.Add(dialRetry-1), none, everyone))
+}
+
+func TestDepartedPeersShareTheRepairDialsUntilTheyReturn(t *testing.T) {
+	table := newTable(16)
+	connected := func(id peer.ID) link {
+		if id == "stays" {
+			return inbound
+		}
+		return disconnected
+	}
+	table.met("stays", "", epoch)
+	table.offer(info("never-met", 1), epoch)
+	table.lost(info("visitor", 2), epoch)
+	table.chooseNow("chosen", epoch)
+	table.lost(info("chosen", 3), epoch.Add(time.Second))
+	for _, id := range []peer.ID{"never-met", "visitor", "chosen"} {
+		table.setDeparted(id, true, epoch)
+	}
+	now := epoch.Add(time.Minute)
+	require.Empty(t, table.next(3, now, connected, everyone))
+	_, wakes := table.wake(now, connected)
+	require.False(t, wakes)
+
+	for _, id := range []peer.ID{"chosen", "visitor"} {
+		require.Equal(t, []string{string(id)}, ids(table.repair(now, connected)))
+		table.dialed(id, false, true, now)
+	}
+	require.Empty(t, table.repair(now, connected), "both are backing off")
+
+	now = now.Add(time.Minute)
+	require.Equal(t, []string{"chosen"}, ids(table.next(3, now, func(peer.ID) link { return disconnected }, func(c *candidate) bool {
+		return c.id != "stays"
+	})), "a node that is alone awaits those that it had chosen")
+	table.setDeparted("never-met", false, now)
+	require.Equal(t, []string{"never-met"}, ids(table.next(3, now, connected, everyone)))
 }

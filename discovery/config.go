@@ -66,7 +66,7 @@ type Config struct {
 	Candidates int
 
 	// AdvertiseInterval is the time between renewals of this node's DHT record in a stable network; the first renewals
-	// come sooner. The default is 1 h and the range is 1 min to 1 h, a third of RecordTTL. A renewal opens about ten
+	// come sooner. The default is 1 h and the range is 1 min to 1 h, a third of recordTTL. A renewal opens about ten
 	// connections, each costing 20 ms of CPU time and 10 KB.
 	AdvertiseInterval time.Duration
 
@@ -89,9 +89,9 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// RecordTTL is how long a node keeps another node's rendezvous record. It must be the same on all nodes of a network.
+// recordTTL is how long a node keeps another node's rendezvous record. It must be the same on all nodes of a network.
 // It covers three renewals at the longest AdvertiseInterval, so two may be lost.
-const RecordTTL = 3 * time.Hour
+const recordTTL = 3 * time.Hour
 
 // DefaultConfig returns a Config with every field at its default. The caller must set Network.
 func DefaultConfig() Config {
@@ -140,7 +140,7 @@ func (c Config) Validate() error {
 		}
 	}
 	duration("Stay", c.Stay, time.Second, time.Minute)
-	duration("AdvertiseInterval", c.AdvertiseInterval, time.Minute, RecordTTL/3)
+	duration("AdvertiseInterval", c.AdvertiseInterval, time.Minute, recordTTL/3)
 	duration("LookupInterval", c.LookupInterval, 10*time.Second, 24*time.Hour)
 	duration("MendInterval", c.MendInterval, time.Second, time.Hour)
 	duration("ExchangeInterval", c.ExchangeInterval, 5*time.Second, time.Hour)
@@ -151,11 +151,11 @@ func (c Config) Validate() error {
 // all the network's protocol IDs.
 func Rendezvous(network string) string { return "/p2pnode/" + network }
 
-// DHTProtocol returns the protocol ID of network's DHT.
-func DHTProtocol(network string) protocol.ID { return protocol.ID(Rendezvous(network)) + "/kad/1.0.0" }
+// dhtProtocol returns the protocol ID of network's DHT.
+func dhtProtocol(network string) protocol.ID { return protocol.ID(Rendezvous(network)) + "/kad/1.0.0" }
 
-// MDNSService returns the DNS-SD service name that the nodes of network announce.
-func MDNSService(network string) string {
+// mdnsService returns the DNS-SD service name that the nodes of network announce.
+func mdnsService(network string) string {
 	sum := sha256.Sum256([]byte(network))
 	return "_p2pnode-" + hex.EncodeToString(sum[:4]) + "._udp"
 }

@@ -118,6 +118,8 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			for range len(c.offers) { // a sync finds many peers at once, and one selection serves them all
 				c.take(<-c.offers)
 			}
+		case s := <-c.statuses:
+			c.table.setDeparted(s.id, s.departed, time.Now())
 		case f := <-c.calls:
 			f()
 		case s := <-c.streams:

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p"
 	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/discovery/routing"
 	"github.com/libp2p/go-libp2p/p2p/discovery/util"
@@ -48,7 +50,7 @@ func TestAdvertiseFailsIfEveryPutFails(t *testing.T) {
 	})
 }
 
-// A stock DHT is what older releases and applications run.
+// A stock DHT is what applications run.
 func TestStockDHTIsServedOnlyTheRendezvous(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cfg := newCluster(t), DefaultConfig()
@@ -82,5 +84,21 @@ func TestStockDHTIsServedOnlyTheRendezvous(t *testing.T) {
 		found, err := seeker.FindPeer(t.Context(), provider.PeerID())
 		require.NoError(t, err)
 		require.Equal(t, provider.Host().Addrs(), found.Addrs)
+	})
+}
+
+func TestDHTDialsOnlyForItsOwnLookups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		near, far := c.host(0), c.host(1)
+		far.SetStreamHandler("/test", func(s network.Stream) { _ = s.Close() })
+		near.Peerstore().AddAddrs(far.ID(), far.Addrs(), time.Hour)
+		wrapped := &dhtHost{Host: near}
+
+		_, err := wrapped.NewStream(t.Context(), far.ID(), "/test")
+		require.Error(t, err, "the test of a peer whose connection has ended")
+		require.Empty(t, near.Network().Peers())
+		_, err = wrapped.NewStream(context.WithValue(t.Context(), ownLookup{}, true), far.ID(), "/test")
+		require.NoError(t, err)
 	})
 }

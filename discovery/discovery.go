@@ -24,6 +24,7 @@ type Discovery struct {
 	cfg      Config
 	log      *slog.Logger
 	offers   chan peer.AddrInfo
+	statuses chan status
 	count    counts
 	browse   browse
 	announce announce
@@ -44,7 +45,7 @@ func New(h host.Host, cfg Config) (*Discovery, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Discovery{
-		host: h, cfg: cfg, log: cfg.Logger, offers: make(chan peer.AddrInfo, maxOffers),
+		host: h, cfg: cfg, log: cfg.Logger, offers: make(chan peer.AddrInfo, maxOffers), statuses: make(chan status, maxOffers),
 		browse: browseMDNS, announce: announceMDNS, reannounce: make(chan struct{}, 1), requery: make(chan struct{}, 1),
 	}, nil
 }
@@ -114,6 +115,21 @@ func (d *Discovery) Add(info peer.AddrInfo) {
 	case d.offers <- info:
 	default:
 		d.count.droppedQueue.Add(1)
+	}
+}
+
+// status is an argument of SetDeparted.
+type status struct {
+	id       peer.ID
+	departed bool
+}
+
+// SetDeparted reports that a peer has said goodbye, or that it is running again. Departed peers share one dial per Config.MendInterval,
+// until they connect. SetDeparted blocks while its queue is full, at most until ctx is done.
+func (d *Discovery) SetDeparted(ctx context.Context, id peer.ID, departed bool) {
+	select {
+	case d.statuses <- status{id, departed}:
+	case <-ctx.Done():
 	}
 }
 

@@ -48,9 +48,9 @@ func run(t *testing.T, h host.Host, cfg Config) (*Discovery, func()) {
 
 func TestProtocolAndServiceNamesDeriveFromNetworkName(t *testing.T) {
 	require.Equal(t, "/p2pnode/main", Rendezvous("main"))
-	require.EqualValues(t, "/p2pnode/main/kad/1.0.0", DHTProtocol("main"))
+	require.EqualValues(t, "/p2pnode/main/kad/1.0.0", dhtProtocol("main"))
 	require.EqualValues(t, "/p2pnode/main/peers/1.0.0", PeersProtocol("main"))
-	require.Equal(t, "_p2pnode-0d6e4079._udp", MDNSService("main"))
+	require.Equal(t, "_p2pnode-0d6e4079._udp", mdnsService("main"))
 }
 
 func TestValidateReportsEveryFaultAtOnce(t *testing.T) {
@@ -81,7 +81,7 @@ func TestRunLeaksNothingAfterItReturns(t *testing.T) {
 	stopOther()
 	require.NoError(t, sub.Close())
 	require.EventuallyWithT(t, func(c *assert.CollectT) { require.NoError(c, goleak.Find(before)) }, time.Minute, time.Millisecond)
-	require.NotContains(t, h.Mux().Protocols(), DHTProtocol("test"))
+	require.NotContains(t, h.Mux().Protocols(), dhtProtocol("test"))
 }
 
 func TestProfileLocalDialsLoopbackOnly(t *testing.T) {

@@ -94,10 +94,10 @@ func TestOversizedDHTMessageResetsTheStream(t *testing.T) {
 	h, hostile := loopbackHost(t), loopbackHost(t)
 	d, stop := run(t, h, localConfig())
 	defer stop()
-	served := func() bool { return slices.Contains(h.Mux().Protocols(), DHTProtocol("test")) }
+	served := func() bool { return slices.Contains(h.Mux().Protocols(), dhtProtocol("test")) }
 	require.Eventually(t, served, time.Minute, time.Millisecond)
 	require.NoError(t, hostile.Connect(t.Context(), *host.InfoFromHost(h)))
-	s, err := hostile.NewStream(context.Background(), h.ID(), DHTProtocol("test"))
+	s, err := hostile.NewStream(context.Background(), h.ID(), dhtProtocol("test"))
 	require.NoError(t, err)
 	_, err = s.Write(binary.AppendUvarint(nil, network.MessageSizeMax))
 	require.NoError(t, err)

@@ -26,5 +26,5 @@ func TestJoinRejectsBadInputAndCloseLeavesTheHostAsItWas(t *testing.T) {
 	require.NoError(t, overlay.Close())
 	require.NoError(t, overlay.Close())
 	require.NotContains(t, h.Mux().Protocols(), PeersProtocol("test"))
-	require.NotContains(t, h.Mux().Protocols(), DHTProtocol("test"))
+	require.NotContains(t, h.Mux().Protocols(), dhtProtocol("test"))
 }

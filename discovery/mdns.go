@@ -90,7 +90,7 @@ func (d *Discovery) mdnsAnswer(ctx context.Context) {
 		addrs, err := d.mdnsAddrs()
 		var stop func()
 		if err == nil {
-			stop, err = d.announce(MDNSService(d.cfg.Network), addrs)
+			stop, err = d.announce(mdnsService(d.cfg.Network), addrs)
 		}
 		if err != nil {
 			if retry.now == 0 {
@@ -195,7 +195,7 @@ func (d *Discovery) mdnsBrowse(ctx context.Context) (changed bool) {
 	running.Go(func() { d.takeEntries(entries, browsed) })
 	running.Go(func() {
 		defer close(browsed)
-		if err := d.browse(ctx, MDNSService(d.cfg.Network), mdnsDomain, entries); err != nil {
+		if err := d.browse(ctx, mdnsService(d.cfg.Network), mdnsDomain, entries); err != nil {
 			d.log.Debug("mDNS query failed, retrying", "err", err)
 		}
 	})

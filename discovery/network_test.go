@@ -215,7 +215,7 @@ func (*dhtBytes) LogSentMessage(int64)                             {}
 func (*dhtBytes) LogRecvMessage(int64)                             {}
 func (*dhtBytes) LogRecvMessageStream(int64, protocol.ID, peer.ID) {}
 func (b *dhtBytes) LogSentMessageStream(n int64, p protocol.ID, _ peer.ID) {
-	if p == DHTProtocol("test") {
+	if p == dhtProtocol("test") {
 		b.sent.Add(n)
 	}
 }

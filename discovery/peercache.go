@@ -11,9 +11,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// MaxRemembered is the maximum number of peers that Remembered returns. It is a guess: enough for a returning node to
+// maxRemembered is the maximum number of peers that Remembered returns. It is a guess: enough for a returning node to
 // reach one of them, and few enough for a small file.
-const MaxRemembered = 128
+const maxRemembered = 128
 
 // maxFailures caps the restored Remembered.Failures. Higher values make no difference.
 const maxFailures = 100
@@ -29,9 +29,9 @@ type Remembered struct {
 }
 
 // Remember restores the peer cache that Remembered returned in an earlier run. These peers are dialled immediately,
-// most recently alive first. Call it before Run. Entries beyond MaxRemembered are ignored.
+// most recently alive first. Call it before Run. Entries beyond maxRemembered are ignored.
 func (d *Discovery) Remember(peers []Remembered) {
-	d.remembered.Store(new(slices.Clone(peers[:min(len(peers), MaxRemembered)])))
+	d.remembered.Store(new(slices.Clone(peers[:min(len(peers), maxRemembered)])))
 }
 
 // Remembered returns the peer cache: chosen neighbours first, and then the most recently alive peers. Before Run it
@@ -87,5 +87,5 @@ func (t *candidates) remembered(now time.Time, links links) []Remembered {
 	slices.SortStableFunc(all, func(a, b Remembered) int {
 		return cmp.Or(-cmp.Compare(number(a.Chosen), number(b.Chosen)), b.Alive.Compare(a.Alive))
 	})
-	return all[:min(len(all), MaxRemembered)]
+	return all[:min(len(all), maxRemembered)]
 }

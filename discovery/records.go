@@ -54,7 +54,7 @@ func (r *records) add(key []byte, p peer.AddrInfo) error {
 	if _, known := r.byPeer[p.ID]; !known && len(r.byPeer) >= maxRecords {
 		r.evict(now)
 	}
-	r.byPeer[p.ID] = record{addrs: fitting(boundAddrs(p.Addrs)), expires: now.Add(RecordTTL)}
+	r.byPeer[p.ID] = record{addrs: fitting(boundAddrs(p.Addrs)), expires: now.Add(recordTTL)}
 	return nil
 }
 

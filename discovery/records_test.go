@@ -33,7 +33,7 @@ func TestRecordsExpireUnlessRenewed(t *testing.T) {
 		}
 		add("renewed")
 		add("silent")
-		time.Sleep(RecordTTL)
+		time.Sleep(recordTTL)
 		require.ElementsMatch(t, []string{"renewed", "silent"}, stored())
 		add("renewed")
 		time.Sleep(time.Nanosecond)
@@ -63,7 +63,7 @@ func TestFullRecordStoreEvictsExpiredRecordsFirst(t *testing.T) {
 		for i := range maxRecords / 2 {
 			require.NoError(t, r.add([]byte("key"), info(fmt.Sprint("old-", i), 1)))
 		}
-		time.Sleep(RecordTTL + 1)
+		time.Sleep(recordTTL + 1)
 		for i := range maxRecords/2 + 1 {
 			require.NoError(t, r.add([]byte("key"), info(fmt.Sprint("new-", i), 1)))
 		}

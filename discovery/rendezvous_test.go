@@ -94,7 +94,7 @@ func TestRecordIsRenewedWellBeforeExpiryOverSevenDays(t *testing.T) {
 		after(7 * 24 * time.Hour)
 		require.LessOrEqual(t, r.advertised[0].Sub(started), firstAdvertise)
 		require.LessOrEqual(t, r.advertised[1].Sub(r.advertised[0]), firstRenewal, "the next soon, while the network settles")
-		require.LessOrEqual(t, longestGap(append(r.advertised, time.Now())), RecordTTL/3)
+		require.LessOrEqual(t, longestGap(append(r.advertised, time.Now())), recordTTL/3)
 		require.Less(t, len(r.advertised), 7*24*2+10, "no more often than every half an hour")
 		require.Equal(t, uint64(len(r.advertised)), d.Counters().Advertisements)
 		require.Equal(t, r.advertised[len(r.advertised)-1], d.Counters().LastAdvertise)

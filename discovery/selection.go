@@ -3,6 +3,7 @@
 package discovery
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 	"time"
@@ -42,6 +43,8 @@ const (
 	// repairProven out of 4 repair dials go to proven peers, because an attacker can create any number of short-lived
 	// others.
 	repairProven = 3
+	// One in departedEvery repair dials goes to a former neighbour that has said goodbye, as do all while none is lost.
+	departedEvery = 8
 )
 
 // choose returns candidates to dial and marks them as being dialled. It takes missing candidates, or the number of
@@ -178,18 +181,27 @@ func (t *candidates) adopt(now time.Time, links links) {
 	}
 }
 
-// next takes up to n disconnected candidates that are due and satisfy fit. Forgotten ones are left to repair.
+// next takes up to n disconnected candidates that are due and satisfy fit. Forgotten and departed ones are left to repair.
 func (t *candidates) next(n int, now time.Time, links links, fit func(*candidate) bool) []peer.AddrInfo {
 	if n <= 0 {
 		return nil
 	}
-	var due []*candidate
-	for _, c := range t.order {
-		if !c.due.After(now) && !c.forgotten(now) && fit(c) && c.dialable(links) {
-			due = append(due, c)
-		}
-	}
+	due := slices.DeleteFunc(t.eligible(now, links), func(c *candidate) bool { return c.due.After(now) || !fit(c) })
 	return t.take(t.best(due, n))
+}
+
+// eligible returns the candidates that may be dialled for a missing neighbour once they are due. A departed one dials by itself when it
+// returns. But it may be unable to reach this node, so a node that is alone keeps dialling those that it had chosen.
+func (t *candidates) eligible(now time.Time, links links) []*candidate {
+	alone := t.alone(links)
+	return slices.DeleteFunc(t.sorted(), func(c *candidate) bool {
+		awaited := alone && c.lostChosen
+		return c.departed && !awaited || c.forgotten(now) || !c.dialable(links)
+	})
+}
+
+func (t *candidates) alone(links links) bool {
+	return !slices.ContainsFunc(t.order, func(c *candidate) bool { return links(c.id) != disconnected })
 }
 
 // dialable reports whether c has an address and is neither connected nor being dialled. It ignores the backoff.
@@ -229,11 +241,14 @@ func number(b bool) int {
 // neighbours are expected to redial this node; if they do not, they closed the connection on purpose. A node without
 // any connection tries those too, once nothing else dials them.
 func (t *candidates) repair(now time.Time, links links) []peer.AddrInfo {
-	var proven, others []*candidate
-	all := t.sorted()
-	alone := !slices.ContainsFunc(all, func(c *candidate) bool { return links(c.id) != disconnected })
-	for _, c := range all {
+	var proven, others, departed []*candidate
+	alone := t.alone(links)
+	for _, c := range t.order {
 		switch {
+		case c.departed:
+			if !c.lostAt.IsZero() && !c.due.After(now) && c.dialable(links) {
+				departed = append(departed, c)
+			}
 		case !c.lostChosen && !(alone && c.forgotten(now)) || c.repairDue.After(now) || !c.dialable(links):
 		case c.proven:
 			proven = append(proven, c)
@@ -245,12 +260,20 @@ func (t *candidates) repair(now time.Time, links links) []peer.AddrInfo {
 	if len(proven) > 0 && (len(others) == 0 || t.rng.IntN(4) < repairProven) {
 		lost = proven
 	}
+	if len(departed) > 0 && (len(lost) == 0 || t.rng.IntN(departedEvery) == 0) {
+		lost = []*candidate{slices.MinFunc(departed, likelierToReturn)}
+	}
 	if len(lost) == 0 {
 		return nil
 	}
 	c := lost[t.rng.IntN(len(lost))]
 	c.repairing = true
 	return t.take([]*candidate{c})
+}
+
+// likelierToReturn orders departed peers: long-standing neighbours first, and then those that were dialled least and left last.
+func likelierToReturn(a, b *candidate) int {
+	return cmp.Or(number(b.proven)-number(a.proven), a.failures-b.failures, b.lostAt.Compare(a.lostAt))
 }
 
 func (t *candidates) take(cs []*candidate) []peer.AddrInfo {
@@ -305,8 +328,8 @@ func (t *candidates) retry(times int) time.Duration {
 
 // wake returns when next may find a disconnected candidate. ok is false if there is none.
 func (t *candidates) wake(now time.Time, links links) (at time.Time, ok bool) {
-	for _, c := range t.order {
-		if (!ok || c.due.Before(at)) && !c.forgotten(now) && c.dialable(links) {
+	for _, c := range t.eligible(now, links) {
+		if !ok || c.due.Before(at) {
 			at, ok = c.due, true
 		}
 	}

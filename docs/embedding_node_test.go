@@ -2,6 +2,7 @@ package docs_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -27,6 +29,35 @@ func runNode(ctx context.Context, seeds ...string) error {
 	topic, _ := n.Topic("main")
 	_, err = topic.Set(ctx, "color", []byte("teal"), replica.WriteOptions{})
 	return err
+}
+
+func startFeed(ctx context.Context, cfg node.Config) (n *node.Node, invite, link string, err error) {
+	cfg.Network.Private = true // this node is the authority
+	cfg.Network.Topics = []string{"main", "prices"}
+	if n, err = node.Start(ctx, cfg, node.Options{}); err != nil {
+		return nil, "", "", err
+	}
+	token, inviteErr := n.CreateInvite(ctx, node.InviteOptions{})
+	feed, publishErr := n.Publish(ctx, "prices")
+	if err := errors.Join(inviteErr, publishErr); err != nil {
+		return nil, "", "", errors.Join(err, n.Close())
+	}
+	return n, token.Encode(), feed.Link, nil
+}
+
+func setConfirmed(ctx context.Context, topic *replica.Topic, key string, value []byte) error {
+	if _, err := topic.AwaitContact(ctx, replica.ContactCurrent); err != nil {
+		return err
+	}
+	txn, began := replica.Txn{Set: []replica.TxnSet{{Key: key, Value: value}}}, time.Now()
+	written, err := topic.Transact(ctx, txn)
+	if err != nil {
+		return err
+	}
+	if _, _, err := topic.WaitSeen(ctx, written.Version, -1); err != nil { // -1: all holders
+		return err
+	}
+	return topic.CheckEffect(ctx, txn, began) // a *replica.BeatenError if a concurrent write has won
 }
 
 func joinNetwork(ctx context.Context, h host.Host, ps *pubsub.PubSub, seeds ...string) error {
@@ -68,6 +99,41 @@ func TestTheNodeSnippetJoinsAndWrites(t *testing.T) {
 			return
 		}
 	}
+}
+
+func TestTheFeedSnippetAdmitsAMemberWhoseConfirmedWriteReachesASubscriber(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	cfg := node.DefaultConfig(node.ProfileLocal)
+	authority, invite, link, err := startFeed(ctx, cfg)
+	require.NoError(t, err)
+	defer authority.Close()
+
+	cfg.Network.Invite, cfg.Network.Topics = invite, []string{"main", "prices"}
+	member, err := node.Start(ctx, cfg, node.Options{})
+	require.NoError(t, err)
+	defer member.Close()
+	prices, err := member.Topic("prices")
+	require.NoError(t, err)
+	require.NoError(t, setConfirmed(ctx, prices, "tea", []byte("3")))
+
+	held, err := authority.Topic("prices")
+	require.NoError(t, err)
+	tea, err := held.Get(ctx, "tea", "")
+	require.NoError(t, err, "a confirmed write is on every holder")
+	require.Equal(t, "3", string(tea.Value))
+
+	reader, err := subscriber.Open(ctx, link, subscriber.Config{})
+	require.NoError(t, err)
+	defer reader.Close()
+	for event, err := range reader.Watch(ctx, "tea") {
+		require.NoError(t, err)
+		if event.Kind == replica.Put {
+			require.Equal(t, "3", string(event.New.Value))
+			return
+		}
+	}
+	t.Fatal("the watch ended without the key")
 }
 
 func TestTheJoinSnippetBecomesAMemberWithAddresses(t *testing.T) {

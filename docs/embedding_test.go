@@ -20,7 +20,7 @@ var _ = []any{replicate}
 func TestEmbeddingSnippetsAreCompiled(t *testing.T) {
 	source := read(t, "embedding_test.go") + read(t, "embedding_node_test.go") + read(t, "embedding_client_test.go")
 	snippets := goSnippet.FindAllStringSubmatch(read(t, "embedding.md"), -1)
-	require.Len(t, snippets, 4)
+	require.Len(t, snippets, 6)
 	requireSnippetsIn(t, source, snippets)
 }
 

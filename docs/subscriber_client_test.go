@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -214,16 +213,13 @@ func (c *specClient) wantsFromItems(topic string) (wants []*pb.SyncWant, err err
 
 // take verifies an update, and collects or applies it.
 func (c *specClient) take(topic string, u *pb.Update) error {
-	d, signedTopic := new(pb.Digest), topic
-	if err := proto.Unmarshal(u.Signed.Digest, d); err != nil {
-		return err
-	}
+	signedTopic := topic
 	if topic == "members" {
 		signedTopic = ".access"
 	}
-	message := fmt.Appendf(nil, "p2pnode/digest/1%c%s%c%s%s", len(c.network), c.network, len(signedTopic), signedTopic, u.Signed.Digest)
-	if !ed25519.Verify(d.Owner, message, u.Signed.Signature) {
-		return errors.New("wrong signature")
+	d, err := specVerify(specLimits{262_144, 64 << 20}, c.network, signedTopic, u)
+	if err != nil {
+		return err
 	}
 	name := topic + string(d.Owner)
 	parts := c.parts[name]

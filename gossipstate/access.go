@@ -198,8 +198,8 @@ func (a *Access) Role(owner ID) Role {
 	return a.granted[owner]
 }
 
-// ReadOnly reports whether owner has RoleReadOnly. a may be nil, as in an open network.
-func (a *Access) ReadOnly(owner ID) bool { return a != nil && a.writers.ReadOnly(owner) }
+// isReadOnly reports whether owner has RoleReadOnly. a may be nil, as in an open network.
+func (a *Access) ReadOnly(owner ID) bool { return a != nil && a.writers.isReadOnly(owner) }
 
 // Forgotten reports whether the state that owner signed in generation g has been forgotten.
 func (a *Access) Forgotten(owner ID, g Generation) bool { return g <= a.forgotten[owner] }

@@ -17,6 +17,9 @@ const (
 
 	keepValues, dropValues = "keep", "drop"
 
+	// wasOpen is the value of compactKey in a network that began as an open one.
+	wasOpen = "open"
+
 	// maxFormer bounds each kind of entry about former members, so that they cannot fill the list. Guess.
 	maxFormer = 256
 )
@@ -71,14 +74,23 @@ func (a *Access) DropKeys(owner ID) []Mutation { return a.putFormer(droppedPrefi
 // KeysDropped reports whether DropKeys applies to owner.
 func (a *Access) KeysDropped(owner ID) bool { return a.entries[keyOf(droppedPrefix, owner)].Live() }
 
-// Unlist removes the rule of a retired owner; its adopted keys stay. Every member must run release 0.4 or later,
-// because an older keeper would withdraw them.
+// Unlist removes the rule of a retired owner; its adopted keys stay.
 func (a *Access) Unlist(owner ID) []Mutation {
 	edit := a.dropLive(keyOf(retiredPrefix, owner))
 	if !a.entries[compactKey].Live() {
 		edit = append(edit, a.put(compactKey, nil))
 	}
 	return edit
+}
+
+// KeepOpenKeys makes the members of an open network count as retired in the private one that succeeds it, so that their
+// shared keys stay. Commit it with the first list.
+func (a *Access) KeepOpenKeys() Mutation { return a.put(compactKey, []byte(wasOpen)) }
+
+// WasOpen reports whether KeepOpenKeys applies.
+func (a *Access) WasOpen() bool {
+	r := a.entries[compactKey]
+	return r.Live() && string(r.Entry.Value) == wasOpen
 }
 
 // dropLive removes those of keys that have a value.
@@ -121,7 +133,7 @@ func (a *Access) pastUses(invite ID) int {
 }
 
 // foldUses replaces the oldest uses by retired ephemeral members with a count. Such a member needs another use to
-// return. An older release would not read the count, so nothing is folded before the first Unlist.
+// return. Nothing is folded before the first Unlist.
 func (a *Access) foldUses() (edit []Mutation) {
 	if !a.entries[compactKey].Live() {
 		return nil

@@ -54,6 +54,14 @@ func (s *State) createdAbove(key string) Clock {
 	return max(s.DroppedClock(), s.DroppedOwnedClock())
 }
 
+// noteLeft raises the dropped clocks for an entry that has left the state. A tombstone that takes its place, such as an
+// adopted copy, raises them only when it goes too.
+func (m *merged) noteLeft(topic string, e *Entry) {
+	if next := m.winner(e.Key); next.Entry == nil || next.Entry.Clock < e.Clock {
+		m.dropped.raise(m.droppedWith(topic, e))
+	}
+}
+
 // droppedWith returns what the dropped clocks must reach when e leaves the state.
 func (m *merged) droppedWith(topic string, e *Entry) droppedClocks {
 	switch {

@@ -16,8 +16,8 @@ var (
 	ErrLimit = errors.New("replica is full")
 	// ErrClockExhausted means that the key's clock has reached its maximum, so the key can no longer be written.
 	ErrClockExhausted = errors.New("clock of the key is exhausted")
-	// ErrVersionExhausted means that the owner's version has reached its maximum.
-	ErrVersionExhausted = errors.New("version of the owner is exhausted")
+	// errVersionExhausted means that the owner's version has reached its maximum.
+	errVersionExhausted = errors.New("version of the owner is exhausted")
 	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("no such key")
 )

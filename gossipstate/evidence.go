@@ -10,9 +10,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxEvidence is the maximum number of proofs in an Evidence. Each takes at most 1.2 KiB. The number is a guess: one proof is enough to
+// maxEvidence is the maximum number of proofs in an Evidence. Each takes at most 1.2 KiB. The number is a guess: one proof is enough to
 // alert an operator, and only owners that the replica has held can be recorded.
-const MaxEvidence = 1024
+const maxEvidence = 1024
 
 // ErrNoEquivocation means that two digests do not contradict each other.
 var ErrNoEquivocation = errors.New("the digests do not contradict each other")
@@ -73,7 +73,7 @@ func contradiction(held *copyOf, u *Update) *Equivocation {
 }
 
 // Evidence stores the first proof of equivocation found for each owner of a topic; further proofs add no information. It holds at most
-// MaxEvidence proofs and evicts the oldest first. The zero Evidence is empty and ready to use. It is not safe for concurrent use.
+// maxEvidence proofs and evicts the oldest first. The zero Evidence is empty and ready to use. It is not safe for concurrent use.
 type Evidence struct {
 	proofs map[ID]Equivocation
 	order  []ID // the owners in proofs, in order of arrival
@@ -85,7 +85,7 @@ func (v *Evidence) Add(owner ID, e Equivocation) (isNew bool, evicted ID) {
 	if v.Has(owner) {
 		return false, ID{}
 	}
-	if len(v.order) >= MaxEvidence {
+	if len(v.order) >= maxEvidence {
 		evicted = v.order[0]
 		v.Remove(evicted)
 	}

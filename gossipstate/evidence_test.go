@@ -135,7 +135,7 @@ func TestEvidenceKeepsTheFirstProofOfEachOwnerAndIsBounded(t *testing.T) {
 	var v Evidence
 	first, second := Equivocation{Winner: SignedDigest{Digest: []byte{1}}}, Equivocation{Winner: SignedDigest{Digest: []byte{2}}}
 	id := func(n int) ID { return ID{byte(n), byte(n >> 8)} }
-	for n := range MaxEvidence {
+	for n := range maxEvidence {
 		isNew, evicted := v.Add(id(n), first)
 		require.True(t, isNew)
 		require.Zero(t, evicted)
@@ -147,13 +147,13 @@ func TestEvidenceKeepsTheFirstProofOfEachOwnerAndIsBounded(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, first, got)
 
-	isNew, evicted = v.Add(id(MaxEvidence), second)
+	isNew, evicted = v.Add(id(maxEvidence), second)
 	require.True(t, isNew)
 	require.Equal(t, id(0), evicted)
 	require.False(t, v.Has(id(0)))
 	require.True(t, v.Remove(id(5)))
 	require.False(t, v.Remove(id(5)))
-	require.Len(t, v.Owners(), MaxEvidence-1)
+	require.Len(t, v.Owners(), maxEvidence-1)
 	require.Equal(t, id(1), v.Owners()[0])
 }
 

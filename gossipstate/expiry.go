@@ -128,8 +128,8 @@ func (s *State) SetOwnerTime(owner ID, reached time.Time) {
 func (s *State) SetExpiryLag(lag time.Duration) { s.merged.expiry.lag = lag }
 
 // Expire hides the entries of gone owners that have expired at now. It shows them again if their owner has been back for 10 s and has
-// not removed them. It returns the resulting events, sorted by owner and key. It scans an owner's entries only when one of them is due,
-// so it is cheap to call often.
+// not removed them. It returns the resulting events, sorted by owner and key. It visits only the entries that have expired, so it is
+// cheap to call often.
 func (s *State) Expire(now time.Time) (events []Event) {
 	x := &s.merged.expiry
 	before := make(map[ID]uint64, len(x.next))
@@ -179,7 +179,7 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 	horizon := x.horizon(owner)
 	delete(x.next, owner)
 	var crossed []Record
-	s.eachExpiring(owner, func(e *Entry) {
+	later := s.eachExpiring(owner, max(before, horizon), func(e *Entry) {
 		if e.Expires > horizon {
 			x.track(owner, e)
 		} else if _, known := x.next[owner]; !known {
@@ -189,6 +189,7 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 			crossed = append(crossed, Record{owner, e})
 		}
 	})
+	x.track(owner, &Entry{Expires: later})
 	if s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, owner) { // and so all its keys
 		return events
 	}
@@ -201,10 +202,11 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 	return events
 }
 
-// eachExpiring calls f for the values of owner that have an expiry, including those that are only pinned.
-func (s *State) eachExpiring(owner ID, f func(*Entry)) {
+// eachExpiring calls f for the values of owner that expire at or before until, and for all that have an expiry and are only pinned.
+// It returns the earliest expiry of the others, or 0.
+func (s *State) eachExpiring(owner ID, until uint64, f func(*Entry)) (next uint64) {
 	if held := s.owners[owner]; held != nil {
-		held.tree.top.eachExpiring(f)
+		next = held.tree.top.eachExpiring(until, f)
 	}
 	pinsOf(&s.merged).Scan(func(key string, r Record) bool {
 		if r.Owner == owner && r.Live() && r.Entry.Expires != 0 && s.GetOwned(owner, key) != r {
@@ -212,4 +214,5 @@ func (s *State) eachExpiring(owner ID, f func(*Entry)) {
 		}
 		return true
 	})
+	return next
 }

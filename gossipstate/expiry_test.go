@@ -146,3 +146,23 @@ func TestExpiryFollowsTheModel(t *testing.T) {
 		})
 	})
 }
+
+func TestSearchForExpiredEntriesSkipsTheOthers(t *testing.T) {
+	owner := newAuthor(1)
+	var mutations []Mutation
+	for i := range 1000 {
+		mutations = append(mutations, expiring(fmt.Sprint(i), "", testStart.Add(time.Duration(i+1)*time.Second)))
+	}
+	owner.write(t, testStart, mutations...)
+	owner.write(t, testStart, Mutation{Key: "0", Delete: true}, set("1", "permanent"))
+	now := testStart.Add(4 * time.Second)
+	require.Equal(t, []string{"2", "3"}, owner.state.Expired(owner.self.ID, now))
+
+	tree := owner.state.owners[owner.self.ID].tree
+	next := tree.top.eachExpiring(uint64(now.UnixMilli()), func(*Entry) {})
+	require.EqualValues(t, now.Add(time.Second).UnixMilli(), next)
+
+	// A search that visited the leaves would find these, although their parents still show the later expiry.
+	tree.each(func(e *Entry) bool { e.Expires = 1; return true })
+	require.Empty(t, owner.state.Expired(owner.self.ID, testStart))
+}

@@ -147,11 +147,11 @@ func (c *collector) crowded(t *tree) bool {
 	if guarded { // the needed ones are signed again each time that the floor passes them
 		allowed = min(max(allowed, c.lastKept/4), c.quota.Entries/4)
 	}
-	if limiter, ok := c.state.merged.guard.(tombstoneLimiter); ok {
+	if guard := c.state.merged.guard; guard != nil {
 		if c.oldest.Version >= c.signing {
 			return false // peers get the deletes of this change
 		}
-		allowed = limiter.TombstoneLimit(c.oldest, allowed)
+		allowed = guard.TombstoneLimit(c.oldest, allowed)
 	}
 	return spare > allowed
 }

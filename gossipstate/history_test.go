@@ -62,7 +62,7 @@ func TestHistoryCopiesValuesInsteadOfRetainingBuffers(t *testing.T) {
 	came := []byte("teal, and all that came with it")
 	h.Take([]Event{{Key: "color", Old: Record{ID{1}, &Entry{Key: "color", Value: came[:4], Clock: 1}}}})
 	clear(came)
-	past, _ := h.Of(ID{}, "color")
+	past, _ := h.ofOwner(ID{}, "color")
 	require.Equal(t, []string{"1 teal"}, texts(past))
 }
 
@@ -81,7 +81,7 @@ func TestOwnedKeyHasASeparateHistoryPerOwner(t *testing.T) {
 		versions, _ = reader.Versions(h, who.self.ID, "work/k")
 		require.Equal(t, []string{"2 2"}, texts(versions), "work is not remembered")
 	}
-	require.Equal(t, 2, h.Len())
+	require.Equal(t, 2, h.length())
 }
 
 func TestHistoryKeepsTheLoserOfAConflict(t *testing.T) {
@@ -112,31 +112,31 @@ func TestHistoryReportsTruncation(t *testing.T) {
 	for i := range 3 {
 		h.Take(put("a", Clock(i+1), 1))
 	}
-	past, cut := h.Of(ID{}, "a")
+	past, cut := h.ofOwner(ID{}, "a")
 	require.Len(t, past, 3)
 	require.False(t, cut)
 	h.Take(put("a", 4, 1))
-	past, cut = h.Of(ID{}, "a")
+	past, cut = h.ofOwner(ID{}, "a")
 	require.Equal(t, []Clock{4, 3, 2}, []Clock{past[0].Entry.Clock, past[1].Entry.Clock, past[2].Entry.Clock})
 	require.True(t, cut, "by the count of one key")
 	h.Take(put("b", 1, 1))
-	_, cut = h.Of(ID{}, "b")
+	_, cut = h.ofOwner(ID{}, "b")
 	require.False(t, cut)
 
 	h.Take(put("c", 1, 1500))
 	require.LessOrEqual(t, h.Bytes(), 2000)
-	past, cut = h.Of(ID{}, "a")
+	past, cut = h.ofOwner(ID{}, "a")
 	require.Empty(t, past, "the oldest go first")
 	require.True(t, cut)
 	h.Take(put("huge", 1, 2000))
-	past, cut = h.Of(ID{}, "huge")
+	past, cut = h.ofOwner(ID{}, "huge")
 	require.Empty(t, past)
 	require.True(t, cut)
 	require.LessOrEqual(t, h.Bytes(), 2000)
 
 	off := NewHistory("main", 0, 2000)
 	off.Take(put("a", 1, 1))
-	require.Zero(t, off.Len())
+	require.Zero(t, off.length())
 }
 
 func TestAForgottenOwnerLeavesNoHistory(t *testing.T) {
@@ -145,14 +145,14 @@ func TestAForgottenOwnerLeavesNoHistory(t *testing.T) {
 		e := &Entry{Key: "color", Clock: Clock(i + 1), Version: 1}
 		h.Take([]Event{{Kind: EventPut, Key: "color", Old: Record{ID{byte(i % 2)}, e}}})
 	}
-	_, cut := h.Of(ID{}, "color")
+	_, cut := h.ofOwner(ID{}, "color")
 	require.False(t, cut)
 	h.Prune(func(owner ID) bool { return owner == ID{1} })
-	past, cut := h.Of(ID{}, "color")
+	past, cut := h.ofOwner(ID{}, "color")
 	require.Equal(t, []Clock{6, 4, 2}, []Clock{past[0].Entry.Clock, past[1].Entry.Clock, past[2].Entry.Clock})
 	require.True(t, cut)
 	h.Prune(func(ID) bool { return false })
-	require.Zero(t, h.Len())
+	require.Zero(t, h.length())
 	require.Zero(t, h.Bytes())
 }
 
@@ -197,7 +197,7 @@ func TestAHistoryEqualsASlowModel(t *testing.T) {
 			}
 			require.Equal(t, bytes, h.Bytes())
 		}
-		require.Equal(t, len(model), h.Len())
+		require.Equal(t, len(model), h.length())
 		for i := range 4 {
 			var want []Clock
 			for _, v := range model {
@@ -205,7 +205,7 @@ func TestAHistoryEqualsASlowModel(t *testing.T) {
 					want = append([]Clock{v.rec.Entry.Clock}, want...)
 				}
 			}
-			past, _ := h.Of(ID{}, keyName(i))
+			past, _ := h.ofOwner(ID{}, keyName(i))
 			var have []Clock
 			for _, r := range past {
 				have = append(have, r.Entry.Clock)

@@ -21,5 +21,5 @@ func TestKeysOfLayersHaveNoHistory(t *testing.T) {
 	for _, value := range []string{"1", "2"} {
 		h.Take(a.write(t, testStart, set(LayerPrefix+"ev", value), set("~/mine", value)).Events)
 	}
-	require.Equal(t, 1, h.Len())
+	require.Equal(t, 1, h.length())
 }

@@ -24,7 +24,7 @@ const (
 	// wire.MaxDigest.
 	maxLineage = 120
 	// ancestorsFor is how long after its end a generation is listed. Replicas forget a copy long before that.
-	ancestorsFor = QuarantineFor
+	ancestorsFor = quarantineFor
 )
 
 type ancestor = origin.Ancestor

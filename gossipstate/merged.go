@@ -82,7 +82,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	key := like.entry.Key
 	shared := Shared(topic, key)
 	if shared && next == nil {
-		if guard, ok := m.guard.(clockKeeper); ok {
+		if guard := m.guard; guard != nil {
 			guard.NoteDroppedTime(before.record().write().Time())
 		}
 	}
@@ -94,7 +94,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		return events
 	}
 	if next == nil {
-		defer func() { m.dropped.raise(m.droppedWith(topic, &before.entry)) }() // once it is known what takes its place
+		defer m.noteLeft(topic, &before.entry) // once it is known what takes its place
 	}
 	var other *leaf
 	if shared {

@@ -230,7 +230,9 @@ func (m *slowState) replace(t tester, owner ID, next slowCopy, r *Result) {
 		m.copies[owner] = next
 	}
 	for key, e := range before.entries {
-		if _, stays := next.entries[key]; !stays {
+		_, stays := next.entries[key]
+		other := m.winner(key)
+		if replaced := slowShared(key) && other.Entry != nil && other.Entry.Clock >= e.Clock; !stays && !replaced {
 			m.noteDropped(e)
 		}
 	}

@@ -90,7 +90,7 @@ const ForgetAll uint64 = math.MaxUint64
 // Tombstones older than forgetBefore (Unix ms) are dropped. Newer ones are dropped too if there are too many or the quota would be
 // exceeded. A tombstone that hides another owner's live entry is kept.
 //
-// Possible errors are *KeyError, *ValueTooLargeError, *QuotaError, ErrClockExhausted, ErrVersionExhausted and ErrNotFound, which is
+// Possible errors are *KeyError, *ValueTooLargeError, *QuotaError, ErrClockExhausted, errVersionExhausted and ErrNotFound, which is
 // returned for a Delete of a key that no owner has live, or a Withdraw of a key that self does not have.
 func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now time.Time, forgetBefore uint64) (*Pending, error) {
 	p, err := s.begin(self, 0)
@@ -124,7 +124,7 @@ func (s *State) begin(self Self, above Version) (*Pending, error) {
 	held := p.held.digestOrZero()
 	last := max(held.Version, above)
 	if last == math.MaxUint64 {
-		return nil, ErrVersionExhausted
+		return nil, errVersionExhausted
 	}
 	if p.held != nil {
 		p.next.tree, p.next.needed = p.held.tree, p.held.needed
@@ -254,7 +254,7 @@ func (s *State) replacedBy(key string, mine Record, version Version) (winner Rec
 			winner = r
 		}
 	}
-	if guard, ok := s.merged.guard.(clockKeeper); ok {
+	if guard := s.merged.guard; guard != nil {
 		highest = max(highest, guard.StoredClock(key))
 	}
 	changed := mine.Entry != nil && mine.Entry.Version == version

@@ -1,8 +1,10 @@
 package gossipstate
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -88,4 +90,24 @@ func (p *Proof) root() (Root, error) {
 		}
 	}
 	return hash, nil
+}
+
+// RootOf returns the Merkle root of the entries with the given hashes, which it sorts. ok is false if a key occurs twice.
+func RootOf(hashes []wire.EntryHash) (root Root, ok bool) {
+	if len(hashes) == 0 {
+		return Root{}, true
+	}
+	slices.SortFunc(hashes, func(a, b wire.EntryHash) int { return bytes.Compare(a.Key[:], b.Key[:]) })
+	return subtreeHash(hashes)
+}
+
+func subtreeHash(sorted []wire.EntryHash) (hash [32]byte, ok bool) {
+	bit := firstDifference(&sorted[0].Key, &sorted[len(sorted)-1].Key)
+	if bit == keyBits {
+		return sorted[0].Leaf, len(sorted) == 1
+	}
+	k := sort.Search(len(sorted), func(i int) bool { return keyBit(&sorted[i].Key, uint8(bit)) })
+	left, leftOK := subtreeHash(sorted[:k])
+	right, rightOK := subtreeHash(sorted[k:])
+	return wire.NodeHash(left, right), leftOK && rightOK
 }

@@ -20,8 +20,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -39,7 +39,7 @@ func protocolText(t *testing.T) string {
 var packageDirs = map[string]string{
 	"broadcast": "broadcast",
 	"load":      "internal/load", "membership": "internal/membership", "policy": "internal/policy",
-	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "reconcile", "nonce": "../nonce",
+	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "internal/reconcile", "nonce": "../nonce",
 	"probe": "replica/internal/probe", "lifetime": "internal/lifetime", "tree": "internal/tree",
 	"syncer": "internal/syncer",
 }

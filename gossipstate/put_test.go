@@ -188,9 +188,9 @@ func TestUpdatesDoNotRetainEarlierTrees(t *testing.T) {
 	runtime.KeepAlive(&now)
 }
 
-// A slab of 880 bytes and the allocator's header of 8 fit the size class of 896. One more node would need 50 % more
+// A slab of up to 880 bytes and the allocator's header of 8 fit the size class of 896. One more node would need 50 % more
 // memory.
 func TestSlabsFitTheAllocatorSizeClass(t *testing.T) {
 	require.EqualValues(t, 880, leafSlab*unsafe.Sizeof(leaf{}))
-	require.EqualValues(t, 880, innerSlab*unsafe.Sizeof(inner{}))
+	require.EqualValues(t, 864, innerSlab*unsafe.Sizeof(inner{}))
 }

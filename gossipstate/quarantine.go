@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// QuarantineFor is how long a forgotten owner stays in quarantine. An owner that returns later is treated as new, and may bring back
+	// quarantineFor is how long a forgotten owner stays in quarantine. An owner that returns later is treated as new, and may bring back
 	// a shared key that was deleted in the meantime.
-	QuarantineFor = 30 * 24 * time.Hour
-	// MaxQuarantined is the maximum number of owners in quarantine, which equals the maximum number of owners on a topic. Each takes
+	quarantineFor = 30 * 24 * time.Hour
+	// maxQuarantined is the maximum number of owners in quarantine, which equals the maximum number of owners on a topic. Each takes
 	// about 100 bytes. The oldest entries are evicted first.
-	MaxQuarantined = wire.MaxOwners
+	maxQuarantined = wire.MaxOwners
 )
 
 // Forgotten records an owner's latest proof of life at the time when it was forgotten. Only a later proof ends the quarantine.
@@ -70,7 +70,7 @@ func (q *Quarantine) Add(f Forgotten) (evicted []ID) {
 	q.entered++
 	q.held[f.Owner] = quarantineEntry{f, q.entered}
 	q.queue = append(q.queue, admission{f.Owner, q.entered})
-	for len(q.held) > MaxQuarantined {
+	for len(q.held) > maxQuarantined {
 		evicted = append(evicted, q.pop())
 	}
 	q.compact()
@@ -124,12 +124,12 @@ func (q *Quarantine) Lift(owner ID) bool {
 	return there
 }
 
-// Expire removes and returns the owners that have been in quarantine for QuarantineFor at now, oldest first.
+// Expire removes and returns the owners that have been in quarantine for quarantineFor at now, oldest first.
 func (q *Quarantine) Expire(now time.Time) (expired []ID) {
 	for len(q.queue) > 0 {
 		e := q.queue[0]
 		if q.stands(e) {
-			if now.Sub(q.held[e.owner].Since) < QuarantineFor {
+			if now.Sub(q.held[e.owner].Since) < quarantineFor {
 				break
 			}
 			expired = append(expired, e.owner)

@@ -45,8 +45,8 @@ func TestOwnerForgottenTwiceIsQuarantinedAtTheLaterVersion(t *testing.T) {
 	q.Add(late)
 	q.Add(early)
 	require.Equal(t, []Forgotten{late}, q.All())
-	require.Empty(t, q.Expire(testStart.Add(QuarantineFor)), "its time began anew")
-	require.Equal(t, []ID{{1}}, q.Expire(testStart.Add(QuarantineFor+time.Hour)))
+	require.Empty(t, q.Expire(testStart.Add(quarantineFor)), "its time began anew")
+	require.Equal(t, []ID{{1}}, q.Expire(testStart.Add(quarantineFor+time.Hour)))
 	require.Zero(t, q.Len())
 }
 
@@ -56,13 +56,13 @@ func TestFullQuarantineEvictsTheOldestEntry(t *testing.T) {
 	at := func(n int) Forgotten {
 		return Forgotten{Owner: id(n), Generation: 1, Version: 1, Since: testStart.Add(time.Duration(n) * time.Second)}
 	}
-	for n := range MaxQuarantined {
+	for n := range maxQuarantined {
 		require.Empty(t, q.Add(at(n)))
 	}
 	q.Lift(id(0))
-	require.Empty(t, q.Add(at(MaxQuarantined)), "there was room again")
-	require.Equal(t, []ID{id(1)}, q.Add(at(MaxQuarantined+1)))
-	require.Equal(t, MaxQuarantined, q.Len())
+	require.Empty(t, q.Add(at(maxQuarantined)), "there was room again")
+	require.Equal(t, []ID{id(1)}, q.Add(at(maxQuarantined+1)))
+	require.Equal(t, maxQuarantined, q.Len())
 }
 
 // slowQuarantine is the model of Quarantine: a list in order of insertion.
@@ -107,7 +107,7 @@ func TestQuarantineMatchesTheSlowModel(t *testing.T) {
 			"time": func(t *rapid.T) {
 				now = now.Add(time.Duration(rapid.IntRange(0, 20).Draw(t, "days")) * 24 * time.Hour)
 				var expired []ID
-				for len(slow) > 0 && now.Sub(slow[0].Since) >= QuarantineFor {
+				for len(slow) > 0 && now.Sub(slow[0].Since) >= quarantineFor {
 					expired = append(expired, slow[0].Owner)
 					slow = slow[1:]
 				}

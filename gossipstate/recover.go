@@ -26,7 +26,7 @@ type Recovered struct {
 //   - A key that only one of them changed since they diverged keeps that change.
 //   - A key that both changed keeps the later write. Writes of this process, which started at started, are always later.
 //
-// It returns a *QuotaError if the merged state is too large, ErrVersionExhausted, or ErrNotFound if lost holds no such state.
+// It returns a *QuotaError if the merged state is too large, errVersionExhausted, or ErrNotFound if lost holds no such state.
 func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
 	theirs := lost.owners[self.ID]
 	if theirs == nil || theirs.digest.Generation >= self.Generation {

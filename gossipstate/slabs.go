@@ -11,8 +11,8 @@ type slabs struct {
 }
 
 const (
-	// Each slab takes 880 bytes, which with its header fits the allocator's size class of 896.
-	leafSlab, innerSlab = 5, 10
+	// Each slab takes up to 880 bytes, which with its header fits the allocator's size class of 896.
+	leafSlab, innerSlab = 5, 9
 	// slabEntry is the largest entry, in bytes, whose leaf is allocated in a slab: a reference to one leaf retains the whole slab's
 	// entries. Guess.
 	slabEntry = 256

@@ -13,7 +13,7 @@ import (
 // Nodes created since the last seal are dirty. Only the newest tree can reach them, so they are changed in place, and
 // seal hashes each once however many insertions touched it. A tree must be sealed before it is kept.
 //
-// An entry costs a leaf of 176 bytes and an inner node of 88, which dominates the memory of topics with many small
+// An entry costs a leaf of 176 bytes and an inner node of 96, which dominates the memory of topics with many small
 // entries.
 type tree struct {
 	top            child
@@ -34,10 +34,10 @@ type inner struct {
 	left, right child   // keys with bit clear, keys with bit set
 	newest      Version // largest version below
 	oldest      Version // smallest version of a tombstone below, or noTombstone
+	soonest     uint64  // earliest expiry of a live entry below, or 0
 	common      uint32  // the first 32 bits of one key hash below; all key hashes below agree in the bits before bit
 	bit         uint8   // the first bit, counted from the most significant, in which the keys below differ
 	dirty       bool    // hash is not up to date
-	expiring    bool    // a live entry below has an expiry
 }
 
 const noTombstone Version = math.MaxUint64
@@ -96,11 +96,22 @@ func (c child) oldest() Version {
 	return noTombstone
 }
 
-func (c child) expiring() bool {
-	if c.inner != nil {
-		return c.inner.expiring
+func (c child) soonest() uint64 {
+	switch {
+	case c.inner != nil:
+		return c.inner.soonest
+	case c.leaf == nil, c.leaf.entry.Tombstone:
+		return 0
 	}
-	return c.leaf != nil && c.leaf.entry.Expires != 0 && !c.leaf.entry.Tombstone
+	return c.leaf.entry.Expires
+}
+
+// sooner returns the earlier of two expiries, where 0 means never.
+func sooner(a, b uint64) uint64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
 }
 
 func (c child) hash() *[32]byte {
@@ -124,7 +135,7 @@ func (n *inner) edit() *inner {
 func (n *inner) sum() {
 	n.newest = max(n.left.newest(), n.right.newest())
 	n.oldest = min(n.left.oldest(), n.right.oldest())
-	n.expiring = n.left.expiring() || n.right.expiring()
+	n.soonest = sooner(n.left.soonest(), n.right.soonest())
 }
 
 // find returns the leaf of key, whose hash is hash, or nil.
@@ -302,16 +313,17 @@ func (c child) anyTombstoneTo(version Version, match func(*Entry) bool) bool {
 	return c.inner.left.anyTombstoneTo(version, match) || c.inner.right.anyTombstoneTo(version, match)
 }
 
-// eachExpiring calls f for every live entry that has an expiry, in the order of their key hashes. It goes down only to these.
-func (c child) eachExpiring(f func(*Entry)) {
-	switch {
-	case !c.expiring():
+// eachExpiring calls f for every live entry that expires at or before until, in the order of their key hashes. It skips other
+// subtrees, and returns their earliest expiry, or 0.
+func (c child) eachExpiring(until uint64, f func(*Entry)) (next uint64) {
+	switch at := c.soonest(); {
+	case at == 0, at > until:
+		return at
 	case c.leaf != nil:
 		f(&c.leaf.entry)
-	default:
-		c.inner.left.eachExpiring(f)
-		c.inner.right.eachExpiring(f)
+		return 0
 	}
+	return sooner(c.inner.left.eachExpiring(until, f), c.inner.right.eachExpiring(until, f))
 }
 
 // countBetween counts the entries with from < version <= to, and stops at limit. c must not be empty.

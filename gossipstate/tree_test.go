@@ -98,6 +98,18 @@ func requireTreeHolds(t *rapid.T, tr tree, model map[string]Entry) {
 	seen := 0
 	tr.each(func(*Entry) bool { seen++; return true })
 	require.Equal(t, len(model), seen)
+
+	var hashes []wire.EntryHash
+	for _, e := range model {
+		hashes = append(hashes, new(wire.Hasher).Entry(&e))
+	}
+	root, ok := RootOf(hashes)
+	require.True(t, ok)
+	require.Equal(t, slowRoot(model), root)
+	if len(hashes) > 0 {
+		_, ok = RootOf(append(hashes, hashes[0]))
+		require.False(t, ok, "a key occurs twice")
+	}
 }
 
 func benchmarkTree(b *testing.B, n int) tree {

@@ -28,13 +28,6 @@ func (s *State) Beaten(owner ID, keys []string) []string {
 	return slices.Compact(beaten)
 }
 
-// InBatch reports whether the owner of r has another entry of the same version, and so wrote both in one change. r must not be the zero
-// Record.
-func (s *State) InBatch(r Record) bool {
-	c := s.owners[r.Owner]
-	return c != nil && c.tree.entries > 1 && c.tree.top.countBetween(r.Entry.Version-1, r.Entry.Version, 2) == 2
-}
-
 // Latest returns the entry of the last write to a shared key, or the zero Record if no owner has an entry. An adopted copy ranks with
 // the clock and author of its original. Unlike Get, it ignores pins, and prefers a value to another owner's
 // withdrawal of it.
@@ -109,12 +102,7 @@ func (s *State) HasShared(owner ID) (has bool) {
 func (s *State) Expired(owner ID, now time.Time) []string {
 	var keys []string
 	if c := s.owners[owner]; c != nil {
-		ms := uint64(now.UnixMilli())
-		c.tree.top.eachExpiring(func(e *Entry) {
-			if e.Expires <= ms {
-				keys = append(keys, e.Key)
-			}
-		})
+		c.tree.top.eachExpiring(uint64(now.UnixMilli()), func(e *Entry) { keys = append(keys, e.Key) })
 	}
 	slices.Sort(keys)
 	return keys

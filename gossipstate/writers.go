@@ -45,11 +45,11 @@ func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 
 // Allow reports whether owner may write key, which must be a shared key.
 func (w *Writers) Allow(owner ID, key string) bool {
-	return !w.ReadOnly(owner) && w.ruleAllows(owner, key)
+	return !w.isReadOnly(owner) && w.ruleAllows(owner, key)
 }
 
-// ReadOnly reports whether owner has RoleReadOnly.
-func (w *Writers) ReadOnly(owner ID) bool { return w != nil && w.readOnly[owner] }
+// isReadOnly reports whether owner has RoleReadOnly.
+func (w *Writers) isReadOnly(owner ID) bool { return w != nil && w.readOnly[owner] }
 
 // ReadOnlyMembers returns the owners that have RoleReadOnly, sorted.
 func (w *Writers) ReadOnlyMembers() []ID {
@@ -61,7 +61,7 @@ func (w *Writers) ReadOnlyMembers() []ID {
 
 // hidesOwned reports whether readers of topic do not see the owned keys of owner.
 func (w *Writers) hidesOwned(topic string, owner ID) bool {
-	return w.ReadOnly(owner) && topic != Members
+	return w.isReadOnly(owner) && topic != Members
 }
 
 func (w *Writers) ruleAllows(owner ID, key string) bool {
@@ -108,7 +108,7 @@ func (s *State) SetWriters(w *Writers) []Event {
 	old, topic := s.merged.allowed, s.cfg.Domain.Topic
 	owners := slices.SortedFunc(maps.Keys(s.owners), ID.Compare)
 	if old.sameRules(w) {
-		owners = slices.DeleteFunc(owners, func(id ID) bool { return old.ReadOnly(id) == w.ReadOnly(id) })
+		owners = slices.DeleteFunc(owners, func(id ID) bool { return old.isReadOnly(id) == w.isReadOnly(id) })
 	}
 	before := map[string]Record{} // readers must not see the steps in between
 	turned := func(f func(c *copyOf, l *leaf)) {

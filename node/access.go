@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/internal/boundary"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
@@ -129,15 +130,20 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	switch waiting, waits := n.admission.Waiting(); {
 	case waits:
 		return []feature.Problem{waiting}
+	case list.Outside:
+		return []feature.Problem{feature.Fail(CodeNotAdmitted,
+			fmt.Sprintf("network %q has refused this node, because it accepts no unknown peer from the Internet", n.cfg.Network.Name),
+			"on the other side, "+boundary.Cures)}
 	case len(list.Authorities) == 0 && list.Refused:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
-			fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
-			fmt.Sprintf("start it with --invite, or with --link to read a published topic; or set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
+			fmt.Sprintf("network %q admits only members, and has refused %s, which names no authority", n.cfg.Network.Name, n.info.ID),
+			"if this node is a member, for example on a new disk, restart it with --authority and the ID that 'p2pnode access ls' "+
+				"shows on another member; otherwise start it with --invite, or with --link to read a published topic")}
 	case len(list.Authorities) == 0:
 		return nil
 	case !list.Held && !list.Refused:
-		return []feature.Problem{feature.Warn(CodeNoAccessList, "no access list has been received from an authority yet, so no peer is known to be a member",
-			"p2pnode errors "+CodeNoAccessList)}
+		return []feature.Problem{feature.Warn(codeNoAccessList, "no access list has been received from an authority yet, so no peer is known to be a member",
+			"p2pnode errors "+codeNoAccessList)}
 	case list.Role == "":
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
 			fmt.Sprintf("network %q admits only members; %s is not one of them", n.cfg.Network.Name, n.info.ID),
@@ -175,12 +181,29 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	if n.gate != nil || list.Refused {
 		r.Add(c)
 	}
+	for _, topic := range n.unheldTopics(r.Members) {
+		p := feature.Warn(codeTopicUnheld, "no live member holds the published topic "+topic+", so its readers get nothing",
+			"add it to network.topics on a member, or run 'p2pnode access unpublish "+topic+"'")
+		r.AddProblems(p)
+		r.Add(p.Check("feed"))
+	}
 	for _, limit := range list.ReaderLimits {
-		p := feature.Warn(CodeReadersRefused, "readers were refused in the last 10 minutes: "+limit.Detail, limit.Hint)
+		p := feature.Warn(codeReadersRefused, "readers were refused in the last 10 minutes: "+limit.Detail, limit.Hint)
 		r.AddProblems(p)
 		r.Add(p.Check("readers"))
 	}
 	return err
+}
+
+// unheldTopics returns the published topics that neither this member nor any live one holds.
+func (n *Node) unheldTopics(members []replica.Member) []string {
+	if n.gate == nil || n.replica.IsReader() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(n.gate.List().Published()), func(topic string) bool {
+		holds := func(m replica.Member) bool { return !m.Self && feature.Running(m) && slices.Contains(m.Topics, topic) }
+		return slices.Contains(n.replica.Topics(), topic) || slices.ContainsFunc(members, holds)
+	})
 }
 
 // checkAdmitted fails the readiness of a node that the network does not admit.

@@ -20,6 +20,7 @@ import (
 )
 
 func TestAccessProblemsExplainWhyTheNodeIsNotAdmitted(t *testing.T) {
+	t.Parallel()
 	n := &Node{cfg: DefaultConfig(ProfileLocal), info: Info{ID: "me"}}
 	authorities := []peer.ID{"a"}
 	for _, c := range []struct {
@@ -27,7 +28,7 @@ func TestAccessProblemsExplainWhyTheNodeIsNotAdmitted(t *testing.T) {
 		code string
 	}{
 		{replica.AccessList{}, ""},
-		{replica.AccessList{Authorities: authorities}, CodeNoAccessList},
+		{replica.AccessList{Authorities: authorities}, codeNoAccessList},
 		{replica.AccessList{Authorities: authorities, Held: true}, CodeNotAdmitted},
 		{replica.AccessList{Authorities: authorities, Held: true, Role: gossipstate.RoleMember}, ""},
 		{replica.AccessList{Authorities: authorities, Held: true, Role: gossipstate.RoleMember, Forgotten: true}, CodeForgotten},
@@ -44,6 +45,7 @@ func TestAccessProblemsExplainWhyTheNodeIsNotAdmitted(t *testing.T) {
 }
 
 func TestAuthoritiesAdvertisedByOneMemberAreBounded(t *testing.T) {
+	t.Parallel()
 	authority, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
 	hostile, err := peer.Decode("12D3KooWGC6TvWhfapngX6wvJHMYvKpDMXPb3ZnCZ6dMoaMtimQ5")
@@ -65,6 +67,7 @@ func TestAuthoritiesAdvertisedByOneMemberAreBounded(t *testing.T) {
 // An authority with a new disk must not assume that the network is new, on the first start or any later one. It logs
 // that it is waiting.
 func TestAuthorityThatLostItsStoreDoesNotStartWithAnEmptyList(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "the-authority-of-this-network")
 	cfg.Network.MDNS = false
 	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
@@ -130,6 +133,7 @@ func (h heard) WithGroup(string) slog.Handler      { return h }
 
 // A user who copies an identity to another machine may already have run init there.
 func TestIdentityCountsAsNewOnlyWithTheStoreCreatedForIt(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	awaits := func() bool {
 		n, err := New(cfg, Options{keySource: testseed.Reader(t)})

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
@@ -62,11 +63,20 @@ func (n *Node) withConfiguredAddress(advertised, found []multiaddr.Multiaddr) []
 
 func (n *Node) reportAddress(_ context.Context, r *feature.Report) error {
 	if n.self.IP() == addrrank.NoAddress {
-		p := feature.Fail(CodeNoAddress,
+		p := feature.Fail(codeNoAddress,
 			fmt.Sprintf("network.address = %q matches no usable address of this machine", n.address.Setting),
 			"bring the interface up, or correct network.address; the node must listen on that IP family")
 		r.AddProblems(p)
 		r.Add(p.Check("address"))
+	} else if n.cfg.Profile != ProfileLocal && allLoopback(n.host.Addrs()) {
+		p := feature.Warn(codeLoopbackOnly, "this node advertises only loopback addresses, so no other machine can dial it",
+			"bring an interface up, or correct network.listen and network.announce; for tests on one machine, use --profile local")
+		r.AddProblems(p)
+		r.Add(p.Check("address"))
 	}
 	return nil
+}
+
+func allLoopback(list []multiaddr.Multiaddr) bool {
+	return len(list) > 0 && !slices.ContainsFunc(list, func(addr multiaddr.Multiaddr) bool { return !manet.IsIPLoopback(addr) })
 }

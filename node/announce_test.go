@@ -33,6 +33,7 @@ import (
 )
 
 func TestAnnounceSettingsSelectAdvertisedAddresses(t *testing.T) {
+	t.Parallel()
 	found := []string{"/ip4/127.0.0.1/tcp/1", "/ip4/10.0.0.1/tcp/1", "/ip4/203.0.113.7/tcp/1"}
 	for _, c := range []struct {
 		name string
@@ -58,6 +59,7 @@ func TestAnnounceSettingsSelectAdvertisedAddresses(t *testing.T) {
 }
 
 func TestAdvertisedAddressesFitTheRecordSizeLimit(t *testing.T) {
+	t.Parallel()
 	const relayed = "/ip4/11.0.0.1/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"
 	found := make([]string, 500)
 	for i := range found {
@@ -83,6 +85,7 @@ type lines func(line string)
 func (f lines) Write(b []byte) (int, error) { f(string(b)); return len(b), nil }
 
 func TestNodeRetriesIfPublishingItsAddressesFails(t *testing.T) {
+	t.Parallel()
 	running := start(t, localConfig(t, "a"))
 	ctx, cancel := context.WithCancel(deadline(t))
 	log := slog.New(slog.NewTextHandler(lines(func(line string) { require.Contains(t, line, "will retry"); cancel() }), nil))
@@ -95,6 +98,7 @@ func TestNodeRetriesIfPublishingItsAddressesFails(t *testing.T) {
 
 // The test checks the signed peer record that a node sends to a connecting peer.
 func TestWANNodeAdvertisesNoPrivateAddress(t *testing.T) {
+	t.Parallel()
 	const own = "/ip4/11.0.0.1/tcp/4747"
 	for _, profile := range []string{ProfileLAN, ProfileWAN} {
 		t.Run(profile, func(t *testing.T) {
@@ -127,6 +131,7 @@ func TestWANNodeAdvertisesNoPrivateAddress(t *testing.T) {
 
 // libp2p reads the interfaces only once a minute. Other members must learn a new address within a quarter of that.
 func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
+	t.Parallel()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for the race detector; see package bubble
 	synctest.Test(t, func(t *testing.T) {
 		sim := quicnet.New(t, simnet.StaticLatency(10*time.Millisecond))
@@ -176,4 +181,34 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 			require.True(t, slices.ContainsFunc(got, want.Equal), "%s is not among %s", want, got)
 		}
 	})
+}
+
+func TestHealthWarnsOfOnlyLoopbackAddressesOutsideTheProfileLocal(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		profile     string
+		announceAdd []string
+		warns       bool
+	}{
+		"profile local":        {profile: ProfileLocal},
+		"profile lan":          {profile: ProfileLAN, warns: true},
+		"with another address": {profile: ProfileLAN, announceAdd: []string{quicAt("192.168.1.10")}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cfg := localConfig(t, "a")
+				cfg.Profile, cfg.Network.Listen, cfg.Network.AnnounceAdd = c.profile, []string{quicAt("127.0.0.1")}, c.announceAdd
+				transport := libp2p.ChainOptions(quicnet.New(t, simnet.StaticLatency(0)).Transport(0), withoutAutoNAT)
+				n := startWith(t, cfg, Options{transport: &transport})
+				check := n.check(t, "address")
+				if !c.warns {
+					require.Zero(t, check)
+					return
+				}
+				require.Equal(t, CheckWarn, check.Status)
+				require.Contains(t, check.Detail, "only loopback addresses")
+				require.Contains(t, check.Hint, "network.listen")
+			})
+		})
+	}
 }

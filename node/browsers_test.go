@@ -83,6 +83,7 @@ func greeted(t *testing.T, client host.Host, target peer.AddrInfo) bool {
 }
 
 func TestAdmissionAppliesToBrowserTransports(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts each node twice")
 	}
@@ -106,6 +107,7 @@ func TestAdmissionAppliesToBrowserTransports(t *testing.T) {
 }
 
 func TestBrowserTransportsAcceptClients(t *testing.T) {
+	t.Parallel()
 	for name, listen := range browserAddrs {
 		t.Run(name, func(t *testing.T) {
 			n, target, client := startForBrowsers(t, localConfig(t, "n"), listen)
@@ -120,6 +122,7 @@ func TestBrowserTransportsAcceptClients(t *testing.T) {
 }
 
 func TestResourceLimitsApplyToBrowserTransports(t *testing.T) {
+	t.Parallel()
 	for name, listen := range browserAddrs {
 		t.Run(name, func(t *testing.T) {
 			n, target, client := startForBrowsers(t, localConfig(t, "n"), listen)
@@ -141,6 +144,7 @@ func TestResourceLimitsApplyToBrowserTransports(t *testing.T) {
 }
 
 func TestBrowserTransportsAreOffByDefault(t *testing.T) {
+	t.Parallel()
 	for _, profile := range []string{ProfileLocal, ProfileLAN, ProfileWAN} {
 		require.False(t, slices.ContainsFunc(addrs.MustParse(DefaultConfig(profile).Network.Listen), addrs.ForBrowsers), profile)
 	}
@@ -151,6 +155,7 @@ func TestBrowserTransportsAreOffByDefault(t *testing.T) {
 }
 
 func TestAnnouncedBrowserAddressesGetTheirCertificateHashes(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "n")
 	cfg.Network.Listen = append(cfg.Network.Listen, browserAddrs["webrtc-direct"])
 	cfg.Network.Announce = []string{"/ip4/127.0.0.1/udp/4747/webrtc-direct"}
@@ -160,6 +165,7 @@ func TestAnnouncedBrowserAddressesGetTheirCertificateHashes(t *testing.T) {
 }
 
 func TestBrowserSettingsAreValidated(t *testing.T) {
+	t.Parallel()
 	const ip = "/ip4/127.0.0.1"
 	for _, c := range []struct {
 		listen, announce []string
@@ -192,6 +198,7 @@ func TestBrowserSettingsAreValidated(t *testing.T) {
 }
 
 func TestAddressesForBrowsersFollowAOneToOneNAT(t *testing.T) {
+	t.Parallel()
 	detected := addrs.MustParse([]string{
 		"/ip4/10.0.0.5/tcp/4747", "/ip4/10.0.0.5/tcp/4748/ws", "/ip4/10.0.0.5/udp/4747/webrtc-direct",
 		"/ip4/127.0.0.1/tcp/4749/ws", "/ip6/fd00::5/tcp/4750/ws",

@@ -25,7 +25,7 @@ func (n *Node) reportCallbacks(_ context.Context, r *feature.Report) error {
 	list := feature.JoinLimited(slices.Sorted(maps.Keys(abandoned)), func(name string) string {
 		return fmt.Sprintf("%d of the %s", abandoned[name], name)
 	})
-	p := feature.Warn(CodeFunctionStuck, "calls of Go code are still running after their time limit: "+list,
+	p := feature.Warn(codeFunctionStuck, "calls of Go code are still running after their time limit: "+list,
 		fmt.Sprintf("make the code return when its context ends, and restart the program; after %d such calls it is not called again",
 			callback.MaxAbandoned))
 	r.AddProblems(p)

@@ -47,8 +47,8 @@ const (
 //	flag, help  the flag of p2pnode run, and one line for that flag and for config.toml
 type Config struct {
 	// Profile selects the defaults of all other settings. It also decides whom the node trusts. A local node accepts jobs, handler
-	// triggers and requests to its voter from any member. A wan node without authorities has lower limits for state, drops the data of
-	// absent members after time limits, and takes longer to declare a crashed member dead (see MembershipConfig).
+	// triggers and requests to its voter from any member. A wan node without authorities has lower limits for state, and
+	// takes longer to declare a crashed member dead (see MembershipConfig).
 	Profile string `toml:"profile" choices:"local,lan,wan" default:"lan" flag:"profile" help:"set of defaults for all other settings"`
 
 	Node       NodeConfig       `toml:"node"`
@@ -82,7 +82,7 @@ type Config struct {
 	// unless Node.IdentityFile is an absolute path. Handlers, consensus and stored consumers are not available.
 	DataDir string `toml:"-"`
 
-	// Explicit lists settings, by keys such as "state.keep", that Effective must not adjust although they have the values
+	// Explicit lists settings, by keys such as "state.max_memory", that Effective must not adjust although they have the values
 	// of DefaultConfig.
 	Explicit []string `toml:"-"`
 }
@@ -107,8 +107,9 @@ type NodeConfig struct {
 // NetworkConfig is the section [network].
 type NetworkConfig struct {
 	// Name identifies the network. It is part of every protocol id, topic and signature, so nodes of different networks ignore each
-	// other. 1 to 32 characters of [a-z0-9-].
-	Name string `toml:"name" default:"main" flag:"network" help:"name of the network to join; nodes of other networks are ignored"`
+	// other. 1 to 32 characters of [a-z0-9-]. If it is not set, a node uses the name that its data directory remembers. To go
+	// back to main in Go, list network.name in Config.Explicit.
+	Name string `toml:"name" default:"main" flag:"network" help:"name of the network to join, which the node then remembers; nodes of other networks are ignored"`
 
 	// Listen lists the multiaddrs to listen on: /ip4 or /ip6 with /tcp/PORT or /udp/PORT/quic-v1. Port 0 picks a free port. For
 	// browsers, add addresses with /tcp/PORT/ws, /tcp/PORT/wss, /udp/PORT/quic-v1/webtransport or /udp/PORT/webrtc-direct. WebSocket
@@ -171,14 +172,19 @@ type NetworkConfig struct {
 	// are skipped with a warning, unless there is no other.
 	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST[:PORT] or multiaddrs"`
 
-	// Authorities lists the peer ids of the nodes whose access lists define who may join. An empty list makes the network open to
-	// anyone. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has
+	// Authorities lists the peer ids of the nodes whose access lists define who may join. With an empty list, Open decides
+	// that. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has
 	// named.
 	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: the remembered ones, or an open network"`
 
 	// Private makes this node the authority of a new private network, unless it already has a configured or stored authority, or an invite.
 	// A node remembers its authorities and the network's name until p2pnode access leave.
 	Private bool `toml:"private" flag:"private" help:"start a private network with this node as its authority"`
+
+	// Open lets anyone on the Internet join a network without authorities through this node, and so read, overwrite and delete
+	// all its keys. Without it, the node maps no port, and accepts only members and the peers that connect from its local network
+	// or through one of its relays. It has no effect in a private network.
+	Open bool `toml:"open" flag:"open" help:"let anyone on the Internet join, read and write a network without authorities"`
 
 	// Invite is a token from p2pnode access invite, or @FILE for a file that holds one. It supplies the network's name, its authorities
 	// and addresses, and makes this node a member. It may stay set afterwards. P2PNODE_INVITE sets it too.
@@ -194,11 +200,13 @@ type NetworkConfig struct {
 	Topics []string `toml:"topics" range:"1 to 16" default:"main" reload:"true" flag:"topic" help:"state topics to join; the first is the default"`
 
 	// MDNS enables peer discovery on the local link by multicast DNS. Profile local does not allow it, because no traffic may leave
-	// the machine. A node that has entered its network by a Link uses mDNS only if this is set explicitly.
-	MDNS bool `toml:"mdns" default:"true" local:"false" wan:"false" help:"discover nodes on the local network"`
+	// the machine. Unless this is set explicitly, mDNS is not used in a network that has the default name and no authority, nor by a
+	// node that has entered its network by a Link.
+	MDNS bool `toml:"mdns" default:"true" local:"false" wan:"false" help:"discover nodes on the local network, if the network has a name of its own or an authority"`
 
-	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP.
-	UPnP bool `toml:"upnp" default:"true" local:"false" help:"request port mappings from the NAT gateway"`
+	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP. Unless this is set explicitly, that is done only in a
+	// private network, or with Open.
+	UPnP bool `toml:"upnp" default:"true" local:"false" help:"request port mappings from the NAT gateway, if the network is private or network.open is set"`
 
 	// Coordinates makes this node compute and publish a network coordinate, from which any member can estimate the round-trip time
 	// between two members that have one (p2pnode rtt). It costs one small probe of a connected peer every 2s, and at most one update
@@ -231,9 +239,9 @@ type MembershipConfig struct {
 	BeatInterval time.Duration `toml:"beat_interval" range:"200ms to 10s" default:"700ms" help:"time between heartbeats"`
 
 	// BeatBudget is the bandwidth for relaying other members' heartbeats, in bytes per second. The default is a sixth of an idle
-	// node's outgoing traffic; Quiet sets it to 32. A member that fails together with all its neighbours is detected after three
-	// relay periods. A period is members x 87 B / BeatBudget, at least 5s, and up to a third longer in large networks. Raising the
-	// budget on all nodes shortens it.
+	// node's outgoing traffic; Quiet sets it to 32. Unless many fail at once, a member that fails together with all its neighbours
+	// is detected after three relay periods. A period is members x 87 B / BeatBudget, at least 5s, and up to a third longer in large
+	// networks. Raising the budget on all nodes shortens it.
 	BeatBudget int `toml:"beat_budget" range:"32 to 1048576" unit:"B/s" default:"256" help:"bandwidth for relaying other members' heartbeats, the same on all nodes"`
 
 	// Quiet reduces the traffic and wake-ups of an idle node at the cost of slower failure detection, for metered links and
@@ -256,8 +264,8 @@ type MembershipConfig struct {
 	SuspicionMin time.Duration `toml:"suspicion_min" range:"2.5s to 10m" default:"2.5s" help:"minimum time for a suspect to refute"`
 
 	// ForgetAfter is how long the state of a dead or departed member is kept. The maximum is the length of the quarantine that
-	// follows. Except in an open wan network, this node's own downtime does not count, and the state stays for as long as it has
-	// shared keys that no node has adopted: see StateConfig.Keep.
+	// follows. This node's own downtime does not count, and the state stays for as long as it has shared keys that no node has
+	// adopted, unless StateConfig.Keep is false in an open wan network.
 	ForgetAfter time.Duration `toml:"forget_after" range:"1m to 720h" default:"24h" help:"time until a dead member's state is dropped"`
 
 	// MaxClockSkew is the wall-clock difference at which the node warns, and stops deleting keys and invites by its own
@@ -267,9 +275,10 @@ type MembershipConfig struct {
 
 // GossipConfig is the section [gossip].
 type GossipConfig struct {
-	// MeshSize is gossipsub's D: the number of peers to which each topic's rumors are pushed. The default is that of gossipsub v1.1.
-	// Each increment costs one more copy of every rumor; in small networks it adds robustness, not speed.
-	MeshSize int `toml:"mesh_size" range:"2 to 12" default:"6" help:"number of peers that rumors are pushed to"`
+	// MeshSize is gossipsub's D: the number of peers to which a rumor is forwarded. It applies to the topic members and to peers
+	// outside the push trees; other changes travel along those trees. The default is that of gossipsub v1.1. Each increment costs one
+	// more copy of every such rumor; in small networks it adds robustness, not speed.
+	MeshSize int `toml:"mesh_size" range:"2 to 12" default:"6" help:"size of the gossipsub mesh, for the topic members and for peers outside the push trees"`
 
 	// AntiEntropy is the maximum interval between state comparisons with a peer. The default is a guess: it is a fallback, because
 	// the node syncs immediately with a neighbour whose heartbeat shows different state. While the heartbeats of enough neighbours
@@ -288,13 +297,14 @@ type StateConfig struct {
 	// TombstoneTTL is the longest time for which this node keeps a tombstone of its own that hides no value. The oldest go earlier
 	// once it has more than 1,024 on a topic, or than a quarter of its keys if that is more. A trusted network keeps more for a holder
 	// that is away, within a quarter of the smallest memory budget. A replica that has missed a dropped one needs a full snapshot.
+	// A node that is cut off from most holders keeps its tombstones beyond this time.
 	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
 	// about 3,500 nodes with little state. In a private network the default is 256 in profile wan too. The default is
 	// lowered to a quarter of the machine's or container's memory, but not below 16. When the budget is full, new owners are
-	// rejected, and an established owner evicts those that have been known for less than half as long, unless they have shared keys
-	// in a trusted network. In an open network, anyone who can connect can make the node use the whole budget.
+	// rejected, and an established owner evicts those that have been known for less than half as long, unless shared keys depend
+	// on them. In an open network, anyone who can connect can make the node use the whole budget.
 	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of the machine's or container's)"`
 
 	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a
@@ -302,10 +312,9 @@ type StateConfig struct {
 	History int `toml:"history" range:"1 to 64" default:"8" help:"number of earlier values kept for each key"`
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
-	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used. It is off in profile wan, where
-	// it would also preserve keys written by unknown nodes indefinitely. In a private network the default is true in
-	// profile wan too.
-	Keep bool `toml:"keep" default:"true" wan:"false" help:"adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities"`
+	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used; the writer's signed copy then
+	// stays. If it is false in an open wan network, the node drops a member's keys when it forgets that member.
+	Keep bool `toml:"keep" default:"true" help:"adopt the shared keys of dead or departed members"`
 
 	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. The default is a guess: longer
 	// than a reboot. It is capped at half of Membership.ForgetAfter.

@@ -162,7 +162,7 @@ func (c *consumerFiles) remove(name string) error {
 func (c *consumerFiles) checkRoom() error {
 	names, err := c.names()
 	if err == nil && len(names) >= maxConsumers {
-		return NewError(CodeTooManyConsumers, nil, fmt.Sprintf("this node already stores %d consumers %s", len(names), c.where),
+		return NewError(codeTooManyConsumers, nil, fmt.Sprintf("this node already stores %d consumers %s", len(names), c.where),
 			"delete one with 'p2pnode broadcast consumer del NAME"+c.flags+"'")
 	}
 	return err

@@ -20,6 +20,7 @@ func (n *running) publishCoordinateValue(t *testing.T, value []byte) {
 }
 
 func TestRTTReadsPublishedCoordinatesAndExplainsMissingOnes(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
@@ -51,6 +52,7 @@ func TestRTTReadsPublishedCoordinatesAndExplainsMissingOnes(t *testing.T) {
 }
 
 func TestANodeWithdrawsItsCoordinateWhenTheSettingIsTurnedOff(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	cfg.Network.Coordinates = true
 	n := start(t, cfg)

@@ -11,8 +11,8 @@ import (
 )
 
 // Effective returns the configuration with which New runs a node. It replaces each HOST[:PORT] among the addresses to
-// listen on and to announce with multiaddrs, and applies Network.Link. It also adjusts State.Keep and State.MaxMemory, as their documentation
-// says, if they have the values of DefaultConfig and are not listed in Explicit.
+// listen on and to announce with multiaddrs, and applies Network.Link. It also adjusts State.MaxMemory, as its documentation
+// says, if it has the value of DefaultConfig and is not listed in Explicit.
 func (c *Config) Effective() Config {
 	e := c.withMultiaddrs()
 	e.applyLink()
@@ -20,9 +20,6 @@ func (c *Config) Effective() Config {
 	suited := initial
 	if e.IsPrivate() { // only members can write, whatever the profile
 		suited = DefaultConfig(ProfileLAN).State
-	}
-	if c.State.Keep == initial.Keep && !slices.Contains(c.Explicit, "state.keep") {
-		e.State.Keep = suited.Keep
 	}
 	if c.State.MaxMemory == initial.MaxMemory && !slices.Contains(c.Explicit, "state.max_memory") {
 		e.State.MaxMemory = container.Budget(suited.MaxMemory)

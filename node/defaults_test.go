@@ -9,23 +9,23 @@ import (
 )
 
 func TestEffectiveDefaultsOfAWANNode(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		private    bool
 		memory     int
 		explicit   []string
-		wantKeep   bool
 		wantMemory int
 	}{
-		"open":              {false, 16, nil, false, 16},
-		"private":           {true, 16, nil, true, container.Budget(256)},
-		"another budget":    {true, 20, nil, true, 20},
-		"explicit defaults": {true, 16, []string{"state.keep", "state.max_memory"}, false, 16},
+		"open":              {false, 16, nil, 16},
+		"private":           {true, 16, nil, container.Budget(256)},
+		"another budget":    {true, 20, nil, 20},
+		"explicit defaults": {true, 16, []string{"state.max_memory"}, 16},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig(ProfileWAN)
 			cfg.Network.Private, cfg.State.MaxMemory, cfg.Explicit = c.private, c.memory, c.explicit
 			got := cfg.Effective()
-			require.Equal(t, c.wantKeep, got.State.Keep)
+			require.True(t, got.State.Keep)
 			require.Equal(t, c.wantMemory, got.State.MaxMemory)
 			require.Equal(t, got, got.Effective(), "the command and New both apply it")
 		})
@@ -33,6 +33,7 @@ func TestEffectiveDefaultsOfAWANNode(t *testing.T) {
 }
 
 func TestEffectiveExpandsHostsAndPorts(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultConfig(ProfileLAN)
 	cfg.Network.Listen = []string{":7", "localhost", "/ip4/10.0.0.1/tcp/1/ws"}
 	require.NoError(t, cfg.Validate())
@@ -43,6 +44,7 @@ func TestEffectiveExpandsHostsAndPorts(t *testing.T) {
 }
 
 func TestNewRunsWithTheEffectiveConfiguration(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "node")
 	cfg.Network.AnnounceAdd = []string{"127.0.0.1:7"}
 	n := start(t, cfg)

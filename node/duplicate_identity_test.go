@@ -31,12 +31,13 @@ func cloneOf(t *testing.T, head Config, address string) Config {
 }
 
 func TestACloneOfTheBootstrapNodeReportsAConflict(t *testing.T) {
+	t.Parallel()
 	for name, listen := range map[string]string{"TCP": "/ip4/127.0.0.1/tcp/0", "QUIC": "/ip4/127.0.0.1/udp/0/quic-v1"} {
 		t.Run(name, func(t *testing.T) {
 			cfg := localConfig(t, "head")
 			cfg.Network.Listen = []string{listen}
 			head := start(t, cfg)
-			clone, err := New(cloneOf(t, cfg, head.address()), Options{})
+			clone, err := New(cloneOf(t, cfg, head.address()), Options{keySource: testseed.Reader(t)})
 			require.NoError(t, err)
 			err = clone.Run(deadline(t))
 			requireCode(t, err, CodeIdentityConflict, ExitConflict)
@@ -52,6 +53,7 @@ func TestACloneOfTheBootstrapNodeReportsAConflict(t *testing.T) {
 }
 
 func TestACloneThatStartsBeforeTheBootstrapNodeStopsWriting(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "head")
 	cfg.Network.Listen = []string{ownAddress(t)}
 	head := start(t, cfg)
@@ -86,6 +88,7 @@ func forwardPort(t *testing.T, to string) string {
 }
 
 func TestANodeWhoseBootstrapAddressLeadsToItselfReportsNothing(t *testing.T) {
+	t.Parallel()
 	listen := ownAddress(t)
 	forwarded := forwardPort(t, listen)
 	for name, address := range map[string]string{

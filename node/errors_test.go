@@ -22,6 +22,7 @@ import (
 )
 
 func TestExplanationsAreSortedAndUnique(t *testing.T) {
+	t.Parallel()
 	all := Explanations()
 	require.True(t, slices.IsSortedFunc(all, func(a, b Explanation) int { return strings.Compare(a.Code, b.Code) }))
 	for i, e := range all {
@@ -37,12 +38,13 @@ func TestExplanationsAreSortedAndUnique(t *testing.T) {
 
 // Every Code constant of the package must have an explanation, or NewError would panic for it.
 func TestEveryCodeIsExplained(t *testing.T) {
+	t.Parallel()
 	file, err := parser.ParseFile(token.NewFileSet(), "errors.go", nil, 0)
 	require.NoError(t, err)
 	codes := 0
 	ast.Inspect(file, func(n ast.Node) bool {
 		spec, ok := n.(*ast.ValueSpec)
-		if !ok || len(spec.Values) != 1 || !strings.HasPrefix(spec.Names[0].Name, "Code") {
+		if !ok || len(spec.Values) != 1 || !strings.HasPrefix(strings.ToLower(spec.Names[0].Name), "code") {
 			return true
 		}
 		lit, ok := spec.Values[0].(*ast.BasicLit)
@@ -61,12 +63,14 @@ func TestEveryCodeIsExplained(t *testing.T) {
 }
 
 func TestUnknownErrorCodeHasNoExplanation(t *testing.T) {
+	t.Parallel()
 	_, ok := Explain("no-such-slug")
 	require.False(t, ok)
 	require.Panics(t, func() { _ = NewError("no-such-slug", nil, "x", "") })
 }
 
 func TestErrorKeepsItsCause(t *testing.T) {
+	t.Parallel()
 	err := fmt.Errorf("start: %w", NewError(CodeKeyUnreadable, fs.ErrPermission, "identity.key belongs to uid 0", "run as uid 0"))
 	require.ErrorIs(t, err, fs.ErrPermission)
 	var e *Error
@@ -76,20 +80,21 @@ func TestErrorKeepsItsCause(t *testing.T) {
 }
 
 func TestExitCode(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err  error
 		want int
 	}{
 		{nil, 0},
 		{errors.New("boom"), 1},
-		{NewError(CodeBadMultiaddr, nil, "x", ""), 2},
+		{NewError(codeBadMultiaddr, nil, "x", ""), 2},
 		{NewError(CodeAPINotRunning, nil, "x", ""), 3},
 		{fmt.Errorf("get: %w", NewError(CodeNotFound, nil, "x", "")), 4},
 		{NewError(CodeNotConverged, nil, "x", ""), 5},
 		{NewError(CodeReservedKey, nil, "x", ""), 6},
 		{fmt.Errorf("wait: %w", context.DeadlineExceeded), 7},
 		{NewError(CodePortInUse, nil, "x", ""), 8},
-		{NewError(CodeKeyPermissions, nil, "x", ""), 9},
+		{NewError(codeKeyPermissions, nil, "x", ""), 9},
 	} {
 		require.Equal(t, c.want, ExitCode(c.err), "%v", c.err)
 	}
@@ -97,6 +102,7 @@ func TestExitCode(t *testing.T) {
 
 // Features write error codes as text, and NewError panics on an unknown one.
 func TestCodesOfFeaturesAreExplained(t *testing.T) {
+	t.Parallel()
 	use := regexp.MustCompile(`(?:feature\.(?:NewError|Warn|Fail)\(|\b(?:warn|cause)\(|\bCode: +|\.(?:Code|Cause) == |p2pnode errors )"?([a-z0-9-]+)"`)
 	files, err := filepath.Glob(filepath.Join("internal", "*", "*.go"))
 	require.NoError(t, err)
@@ -114,9 +120,10 @@ func TestCodesOfFeaturesAreExplained(t *testing.T) {
 }
 
 func TestErrorOfAFeatureBecomesAnError(t *testing.T) {
-	internal := feature.NewError(CodeTopicInUse, fs.ErrExist, "detail", "hint")
+	t.Parallel()
+	internal := feature.NewError(codeTopicInUse, fs.ErrExist, "detail", "hint")
 	internal.Lines = []string{"line"}
-	want := &Error{Code: CodeTopicInUse, Detail: "detail", Lines: []string{"line"}, Hint: "hint", Exit: ExitConflict, Err: fs.ErrExist}
+	want := &Error{Code: codeTopicInUse, Detail: "detail", Lines: []string{"line"}, Hint: "hint", Exit: ExitConflict, Err: fs.ErrExist}
 	require.Equal(t, want, public(internal))
 	require.Equal(t, errors.Join(context.Canceled, want), public(errors.Join(context.Canceled, internal)))
 	require.Equal(t, context.Canceled, public(context.Canceled))

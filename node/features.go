@@ -1,4 +1,4 @@
-// This file lists the features of a node, and converts what they report to the exported types.
+// This file lists the features of a node, and collects what they report.
 
 package node
 
@@ -20,7 +20,7 @@ import (
 // order of the list.
 func (n *Node) makeFeatures() {
 	n.monitor = members.Monitor{
-		Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, Untrusted: !n.trusted(),
+		Host: n.host, Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, Untrusted: !n.trusted(),
 	}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{
@@ -36,6 +36,7 @@ func (n *Node) makeFeatures() {
 		replication.KeysAtRisk(n.replica, n.topics),
 		replication.MembersBehind(n.replica),
 		replication.SlowLinks(n.replica),
+		replication.SlowUplink(n.replica),
 		voters.Feature(n.consensus),
 		replication.Feature(n.replica),
 		n.topics.Feature(),
@@ -48,16 +49,16 @@ func (n *Node) makeFeatures() {
 		{Run: n.runHandlers, Metrics: n.handlerMetrics},
 		{Run: func(ctx context.Context) error { n.queries.Run(ctx); return nil }, Metrics: n.queryMetrics},
 		{Run: n.networkFilter.Run, Report: n.refused.Report, Metrics: n.refused.Metrics},
+		{Report: n.boundary.Report},
 		{Metrics: n.pubsub.Metrics},
 		n.nameserver.Feature(),
 		catalog.Readiness(n.services, n.cfg.servesCatalog()),
 		{Run: n.describe, Report: n.reportAddress},
+		{Run: n.openHost},
 		{Run: n.followRecords},
+		{Run: n.followDepartures},
 		{Run: n.followRoles},
 		{Run: n.awaitReady, Metrics: n.ownMetrics},
-	}
-	if n.nat != nil {
-		n.features = append(n.features, feature.Feature{Run: func(ctx context.Context) error { return n.paths.Run(ctx, n.host, n.log) }})
 	}
 }
 
@@ -94,16 +95,6 @@ func publicError(e *feature.Error) *Error {
 	converted := NewError(e.Code, e.Err, e.Detail, e.Hint)
 	converted.Lines = e.Lines
 	return converted
-}
-
-func publicProblems(all []feature.Problem) []Problem {
-	return convert(all, func(p feature.Problem) Problem { return Problem(p) })
-}
-
-func publicChecks(all ...feature.Check) []Check {
-	return convert(all, func(c feature.Check) Check {
-		return Check{c.Name, c.Status, c.Detail, c.Lines, c.Hint, (*Measure)(c.Measure)}
-	})
 }
 
 // convert maps a slice. The result is nil only if all is.

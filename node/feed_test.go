@@ -39,6 +39,7 @@ func startFeed(t testing.TB, size int, configure func(*Config)) (members []*runn
 }
 
 func TestReaderNodeIsHealthyAndTakesNoPart(t *testing.T) {
+	t.Parallel()
 	members, ctx := startFeed(t, 2, func(*Config) {}), deadline(t)
 	cfg := localConfig(t, "reader")
 	cfg.Network.Authorities, cfg.Network.Topics = []string{members[0].Info().ID.String()}, []string{"main", "other"}
@@ -73,6 +74,7 @@ func TestReaderNodeIsHealthyAndTakesNoPart(t *testing.T) {
 }
 
 func TestPlainSubscribersLeaveTheConnectionsOfMembersFree(t *testing.T) {
+	t.Parallel()
 	const readers = 20 // more than the 16 inbound connections of such a node
 	members := startFeed(t, 2, func(cfg *Config) { cfg.Network.MaxPeers, cfg.Network.LowPeers = 4, 4 })
 	var subs []*pubsub.Subscription

@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func (n *running) newInvite(t *testing.T) string {
@@ -64,6 +65,7 @@ func formerDirs(t *testing.T, dir string) []string {
 
 // All four networks have the same name. Each store has tea from the network that it was used in.
 func TestEachWayOfJoiningKeepsOnlyTheStoreOfItsNetwork(t *testing.T) {
+	t.Parallel()
 	open, otherOpen := start(t, localConfig(t, "open")), start(t, localConfig(t, "other"))
 	feed, otherFeed := startFeed(t, 1, func(*Config) {})[0], startFeed(t, 1, func(*Config) {})[0]
 	lone := start(t, localConfig(t, "lone"))
@@ -157,6 +159,7 @@ func TestEachWayOfJoiningKeepsOnlyTheStoreOfItsNetwork(t *testing.T) {
 }
 
 func TestStateThatWasSetAsideRunsAsADataDirectory(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "node")
 	first := start(t, cfg)
 	first.set(t, "tea", "3")
@@ -175,6 +178,7 @@ func TestStateThatWasSetAsideRunsAsADataDirectory(t *testing.T) {
 }
 
 func TestReplicaRefusesTheStoreOfAnotherName(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "node"))
 	require.NoError(t, n.stop())
 	cfg := replica.DefaultConfig("renamed")
@@ -186,6 +190,7 @@ func TestReplicaRefusesTheStoreOfAnotherName(t *testing.T) {
 }
 
 func TestWritesMadeBeforeALinkHasWorkedSurviveARestart(t *testing.T) {
+	t.Parallel()
 	publisher, cfg := start(t, localConfig(t, "publisher")), localConfig(t, "joiner")
 	cfg.Network.Link = publisher.link(t)
 	require.NoError(t, publisher.stop())
@@ -193,13 +198,14 @@ func TestWritesMadeBeforeALinkHasWorkedSurviveARestart(t *testing.T) {
 	joiner.set(t, "tea", "3")
 	require.NoError(t, joiner.stop())
 
-	n, err := New(cfg, Options{})
+	n, err := New(cfg, Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
 	require.Equal(t, []string{"3"}, storedTea(t, cfg.DataDir))
 }
 
 func TestLinkSetsAsideThePeersOfADeletedStore(t *testing.T) {
+	t.Parallel()
 	former, publisher := start(t, localConfig(t, "former")), start(t, localConfig(t, "publisher"))
 	former.set(t, "tea", "3")
 	cfg := localConfig(t, "joiner")
@@ -211,6 +217,7 @@ func TestLinkSetsAsideThePeersOfADeletedStore(t *testing.T) {
 }
 
 func TestLinkCannotGiveAMemberAnotherAuthority(t *testing.T) {
+	t.Parallel()
 	members, stranger := startFeed(t, 2, func(*Config) {}), stockHost(t)
 	link, err := members[0].Link(deadline(t), "")
 	require.NoError(t, err)
@@ -222,6 +229,7 @@ func TestLinkCannotGiveAMemberAnotherAuthority(t *testing.T) {
 }
 
 func TestReloadTakesOnlyALinkToTheSameNetwork(t *testing.T) {
+	t.Parallel()
 	first, stranger := start(t, localConfig(t, "first")), start(t, localConfig(t, "stranger"))
 	first.set(t, "tea", "3")
 	cfg := localConfig(t, "joiner")
@@ -242,6 +250,7 @@ func TestReloadTakesOnlyALinkToTheSameNetwork(t *testing.T) {
 }
 
 func TestNodeThatEnteredByALinkUsesMDNSOnlyIfAsked(t *testing.T) {
+	t.Parallel()
 	publisher := start(t, localConfig(t, "publisher"))
 	cfg := DefaultConfig(ProfileLAN)
 	cfg.Network.Link = publisher.link(t)
@@ -262,6 +271,7 @@ func TestNodeThatEnteredByALinkUsesMDNSOnlyIfAsked(t *testing.T) {
 }
 
 func TestReadingNodeTakesTheLinkOfANewAuthority(t *testing.T) {
+	t.Parallel()
 	members := startFeed(t, 2, func(*Config) {})
 	members[0].set(t, "tea", "3")
 	link, err := members[1].Link(deadline(t), "")

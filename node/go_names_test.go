@@ -4,9 +4,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestGoNamesReplaceOnlySettings(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]string{
 		"stop that process, or use --listen /ip4/127.0.0.1/tcp/0": "stop that process, or use Config.Network.Listen /ip4/127.0.0.1/tcp/0",
 		"raise state.max_memory.":                                 "raise Config.State.MaxMemory.",
@@ -20,6 +23,7 @@ func TestGoNamesReplaceOnlySettings(t *testing.T) {
 }
 
 func TestOnlyStartNamesGoFields(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultConfig(ProfileLocal)
 	cfg.State.MaxMemory = 1
 	_, err := New(cfg, Options{})
@@ -28,7 +32,7 @@ func TestOnlyStartNamesGoFields(t *testing.T) {
 	require.ErrorContains(t, err, "Config.State.MaxMemory = 1")
 	require.ErrorAs(t, err, new(*ConfigError))
 
-	first, err := Start(t.Context(), DefaultConfig(ProfileLocal), Options{})
+	first, err := Start(t.Context(), DefaultConfig(ProfileLocal), Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	defer first.Close()
 	cfg = DefaultConfig(ProfileLocal)

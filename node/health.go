@@ -27,20 +27,10 @@ const (
 )
 
 // Check is the result of one health or readiness check.
-type Check struct {
-	Name    string // a one-word name
-	Status  string // CheckOK, CheckWarn or CheckFail
-	Detail  string // human-readable result
-	Lines   []string
-	Hint    string // how to fix a warning or failure; may be empty
-	Measure *Measure
-}
+type Check = feature.Check
 
-// Measure is the value that determined a Check. The check warns below Warn and fails below Fail.
-type Measure struct {
-	Name              string // a metric name without its prefix
-	Value, Warn, Fail int
-}
+// Measure is the value that determined a Check.
+type Measure = feature.Measure
 
 // healthTimeout limits how long a check waits for the replica, which normally responds within milliseconds.
 const healthTimeout = 5 * time.Second
@@ -56,7 +46,7 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 	defer cancel()
 	r := feature.Report{Checks: []feature.Check{n.startedCheck()}}
 	if r.Checks[0].Status != CheckOK {
-		return publicChecks(r.Checks[0], storage.DiskCheck(n.cfg.DataDir, nil))
+		return []Check{r.Checks[0], storage.DiskCheck(n.cfg.DataDir, nil)}
 	}
 	for _, f := range n.features {
 		if f.Ready == nil {
@@ -67,7 +57,7 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 		}
 	}
 	n.nameGoFields(&r)
-	return publicChecks(r.Checks...)
+	return r.Checks
 }
 
 // Health runs all checks that an operator may need to act on, including the readiness checks.
@@ -82,13 +72,13 @@ func (n *Node) diagnose(ctx context.Context) ([]Check, []feature.Problem) {
 	defer cancel()
 	if started := n.startedCheck(); started.Status != CheckOK {
 		seeds := join.BootstrapCheck(n.bootstrap.State(), time.Now())
-		return publicChecks(started, n.ownKeyCheck(), storage.DiskCheck(n.cfg.DataDir, nil), seeds), nil
+		return []Check{started, n.ownKeyCheck(), storage.DiskCheck(n.cfg.DataDir, nil), seeds}, nil
 	}
 	r, err := n.report(ctx, true)
 	if err != nil {
 		return []Check{stoppedCheck(err)}, nil
 	}
-	return publicChecks(r.Checks...), r.Problems
+	return r.Checks, r.Problems
 }
 
 func (n *Node) syncSources() join.Sources {

@@ -24,6 +24,7 @@ func statuses(checks []Check) map[string]string {
 }
 
 func TestNodeIsReadyAfterSyncAndStaysReadyWithoutPeers(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	require.Equal(t, map[string]string{"started": "ok", "identity": "ok", "storage": "ok", "sync": "ok"}, statuses(a.Readiness(t.Context())))
 	cfg := localConfig(t, "b")
@@ -44,6 +45,7 @@ func TestNodeIsReadyAfterSyncAndStaysReadyWithoutPeers(t *testing.T) {
 }
 
 func TestANodeThatHasStoppedIsNotReady(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	require.NoError(t, a.stop())
 	require.Equal(t, map[string]string{"started": "fail"}, statuses(a.Readiness(t.Context())))
@@ -51,6 +53,7 @@ func TestANodeThatHasStoppedIsNotReady(t *testing.T) {
 }
 
 func TestHealthChecksTheIdentityFileOnDisk(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	file := a.cfg.IdentityPath()
 	identity := func() Check { return a.Health(t.Context())[0] }
@@ -71,9 +74,10 @@ func TestHealthChecksTheIdentityFileOnDisk(t *testing.T) {
 }
 
 func TestReachabilityIsDerivedFromAdvertisedAddresses(t *testing.T) {
+	t.Parallel()
 	for status, addrs := range map[string][]string{
-		ReachPublic:  {"/ip4/192.168.1.2/tcp/4747", "/ip4/8.8.8.8/udp/4747/quic-v1"},
-		ReachPrivate: {"/ip4/127.0.0.1/tcp/4747", "/ip4/8.8.8.8/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"},
+		reachPublic:  {"/ip4/192.168.1.2/tcp/4747", "/ip4/8.8.8.8/udp/4747/quic-v1"},
+		reachPrivate: {"/ip4/127.0.0.1/tcp/4747", "/ip4/8.8.8.8/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"},
 	} {
 		all := make([]multiaddr.Multiaddr, len(addrs))
 		for i, s := range addrs {
@@ -84,6 +88,7 @@ func TestReachabilityIsDerivedFromAdvertisedAddresses(t *testing.T) {
 }
 
 func TestMembersPublishTheirAddressesAndProtocolVersion(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
@@ -94,7 +99,7 @@ func TestMembersPublishTheirAddressesAndProtocolVersion(t *testing.T) {
 		told = reach[a.Info().ID]
 		return err == nil && told.Protocol > 0
 	}, time.Minute, 5*time.Millisecond)
-	require.Equal(t, ReachPrivate, told.Status)
+	require.Equal(t, reachPrivate, told.Status)
 	require.Equal(t, 1, told.Protocol)
 	require.Contains(t, told.Addrs, a.Info().Listen[0])
 }
@@ -107,7 +112,7 @@ func TestHealthWarnsOfAFunctionThatIgnoresItsTimeout(t *testing.T) {
 	release := make(chan struct{})
 	stuck := func(context.Context, string, string) (string, error) { <-release; return "", nil }
 	work := &WorkOptions{Funcs: map[string]WorkFunc{"fetch": {Item: stuck, Timeout: time.Millisecond}}}
-	n, err := Start(t.Context(), DefaultConfig(ProfileLocal), Options{Work: work})
+	n, err := Start(t.Context(), DefaultConfig(ProfileLocal), Options{Work: work, keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	defer n.Close()
 	_, err = n.topics.All()[0].Pool.Submit(t.Context(), nonce.Job{

@@ -45,6 +45,7 @@ func BenchmarkFullBootstrap(b *testing.B) {
 
 // Neither the connection manager nor a node at its peer limit closes a protected connection.
 func TestMeshAndBootstrapPeersAreProtected(t *testing.T) {
+	t.Parallel()
 	first := start(t, localConfig(t, "first"))
 	cfg := localConfig(t, "second")
 	cfg.Network.Bootstrap = []string{first.address()}

@@ -50,14 +50,14 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 		return nil, identityUnreadable(file, err)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, NewError(CodeKeyCorrupt, nil, fmt.Sprintf("%s is not a regular file", file), "")
+		return nil, NewError(codeKeyCorrupt, nil, fmt.Sprintf("%s is not a regular file", file), "")
 	}
 	_, _, hasMode := locate.FileOwner(info)
 	if mode := info.Mode().Perm(); hasMode && mode&0o077 != 0 && mode != mountedKeyMode {
-		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
+		return nil, NewError(codeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
 			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --new-identity'", file))
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxIdentity))
+	text, err := io.ReadAll(io.LimitReader(f, maxIdentity+1))
 	if err != nil {
 		return nil, identityUnreadable(file, err)
 	}
@@ -66,16 +66,20 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 		err = fmt.Errorf("the key has type %s", key.Type())
 	}
 	if err != nil {
-		return nil, NewError(CodeKeyCorrupt, err, fmt.Sprintf("%s does not contain an Ed25519 key (%d bytes): %v", file, len(text), err),
+		return nil, NewError(codeKeyCorrupt, err, fmt.Sprintf("%s does not contain an Ed25519 key (%d bytes): %v", file, len(text), err),
 			"restore it from a backup, or create a new identity with 'p2pnode init --new-identity'")
 	}
 	return key, nil
 }
 
 func parseIdentity(data []byte) (crypto.PrivKey, error) {
+	key, notBinary := crypto.UnmarshalPrivateKey(data)
+	if notBinary == nil || bytes.HasPrefix(data, []byte{0x08}) { // the first protobuf field of any key
+		return key, notBinary
+	}
 	text, err := input.ReadAll(bytes.NewReader(data), maxIdentity)
 	if err != nil {
-		return crypto.UnmarshalPrivateKey(data)
+		return nil, err
 	}
 	if bytes.Contains(text, []byte("-----BEGIN ")) {
 		return parsePEMIdentity(text)
@@ -84,8 +88,8 @@ func parseIdentity(data []byte) (crypto.PrivKey, error) {
 	if bytes.HasPrefix(compact, []byte("{")) {
 		return nil, errors.New("the file is JSON; save only the base64 value of PrivKey or private_key in it")
 	}
-	if !bytes.HasPrefix(compact, []byte("CA")) { // the first protobuf field of any key, in base64
-		return crypto.UnmarshalPrivateKey(data)
+	if !bytes.HasPrefix(compact, []byte("CA")) { // that field in base64
+		return nil, notBinary
 	}
 	decoded, err := base64.RawStdEncoding.DecodeString(string(compact))
 	key, notKey := crypto.UnmarshalPrivateKey(decoded)

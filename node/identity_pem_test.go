@@ -14,6 +14,7 @@ import (
 )
 
 func TestLoadIdentityReadsPEMAndBase64(t *testing.T) {
+	t.Parallel()
 	want := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	der, err := x509.MarshalPKCS8PrivateKey(want)
 	require.NoError(t, err)
@@ -41,4 +42,13 @@ func TestLoadIdentityReadsPEMAndBase64(t *testing.T) {
 	require.ErrorContains(t, err, "use an unencrypted key")
 	_, err = load(text[:60])
 	require.ErrorContains(t, err, "damaged or incomplete")
+	_, err = load(strings.Join(strings.Split(text, ""), "\x00"))
+	require.ErrorContains(t, err, "save the file as UTF-8")
+	_, err = load(text + strings.Repeat("\n", maxIdentity))
+	require.ErrorContains(t, err, "the limit is 4 KiB")
+
+	likeText := ed25519.NewKeyFromSeed([]byte("\r\n\x00\xff\xfe-----BEGIN 0123456789abcdef"))
+	got, err := load("\x08\x01\x12\x40" + string(likeText))
+	require.NoError(t, err)
+	require.Equal(t, []byte(likeText), got, "a binary key is never converted")
 }

@@ -60,14 +60,14 @@ func TestLoadIdentityRejectsUnusableKeyFiles(t *testing.T) {
 		mode fs.FileMode
 		code string
 	}{
-		{"a file that others can read", []byte("x"), 0o644, CodeKeyPermissions},
-		{"a file left readable for its group", []byte("x"), 0o640, CodeKeyPermissions},
-		{"a read-only file that others can read", []byte("x"), 0o444, CodeKeyPermissions},
-		{"a file that the group can write", []byte("x"), 0o620, CodeKeyPermissions},
-		{"an empty file", nil, 0o600, CodeKeyCorrupt},
-		{"a file of something else", []byte("ssh-ed25519 AAAA"), 0o600, CodeKeyCorrupt},
-		{"a key of another type", other, 0o600, CodeKeyCorrupt},
-		{"an endless file", make([]byte, 1<<20), 0o600, CodeKeyCorrupt},
+		{"a file that others can read", []byte("x"), 0o644, codeKeyPermissions},
+		{"a file left readable for its group", []byte("x"), 0o640, codeKeyPermissions},
+		{"a read-only file that others can read", []byte("x"), 0o444, codeKeyPermissions},
+		{"a file that the group can write", []byte("x"), 0o620, codeKeyPermissions},
+		{"an empty file", nil, 0o600, codeKeyCorrupt},
+		{"a file of something else", []byte("ssh-ed25519 AAAA"), 0o600, codeKeyCorrupt},
+		{"a key of another type", other, 0o600, codeKeyCorrupt},
+		{"an endless file", make([]byte, 1<<20), 0o600, codeKeyCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "identity.key")
@@ -95,6 +95,7 @@ func TestLoadIdentityAcceptsAKeyMountedWithFSGroup(t *testing.T) {
 }
 
 func TestLockDirIsExclusive(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	info := LockInfo{PID: 4101, Started: time.Date(2026, 11, 22, 4, 12, 0, 0, time.UTC), API: "unix:/run/x.sock"}
 	release, err := LockDir(dir, info)
@@ -119,6 +120,7 @@ func TestLockDirIsExclusive(t *testing.T) {
 }
 
 func TestLockDirNeedsADirectory(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err := LockDir(file, LockInfo{})

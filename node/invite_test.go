@@ -25,6 +25,7 @@ func privateNetwork(t *testing.T) (*running, string) {
 }
 
 func TestFollowerJoinsByInvite(t *testing.T) {
+	t.Parallel()
 	_, text := privateNetwork(t)
 	ctx := deadline(t)
 	h, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.NoListenAddrs)
@@ -51,6 +52,7 @@ func TestFollowerJoinsByInvite(t *testing.T) {
 }
 
 func TestStartWithWrongAuthorityKeepsStoredState(t *testing.T) {
+	t.Parallel()
 	a, token := privateNetwork(t)
 	cfg := localConfig(t, "member")
 	cfg.Network.Invite = token

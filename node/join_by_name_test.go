@@ -29,6 +29,7 @@ func startOnOnePort(t *testing.T, cfg Config) (*Node, string) {
 }
 
 func TestNodesJoinThroughHostAndPort(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("the first node waits 5 s for a peer")
 	}
@@ -51,6 +52,7 @@ func TestNodesJoinThroughHostAndPort(t *testing.T) {
 }
 
 func TestCloneOfTheBootstrapNodeIsFoundThroughHostAndPort(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("the first node waits 5 s for a peer")
 	}
@@ -58,7 +60,7 @@ func TestCloneOfTheBootstrapNodeIsFoundThroughHostAndPort(t *testing.T) {
 	_, address := startOnOnePort(t, original)
 	cfg := localConfig(t, "clone")
 	cfg.Node.IdentityFile, cfg.Network.Bootstrap = original.IdentityPath(), []string{address}
-	clone, err := New(cfg, Options{})
+	clone, err := New(cfg, Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -35,7 +35,7 @@ func (n *Node) Publish(ctx context.Context, topic string) (Published, error) {
 	done := Published{Changed: changed}
 	link, err := n.Link(ctx, topic)
 	if e, ok := errors.AsType[*Error](err); ok {
-		done.Warning = new(Problem(feature.Warn(CodeLinkUnusable, "there is no link: "+e.Detail, e.Hint)))
+		done.Warning = new(Problem(feature.Warn(codeLinkUnusable, "there is no link: "+e.Detail, e.Hint)))
 		return done, nil
 	}
 	if err != nil {
@@ -59,15 +59,19 @@ func (n *Node) Link(ctx context.Context, topic string) (invite.Link, error) {
 	return link, public(err)
 }
 
-// CheckLink returns a warning with CodeLinkUnusable or CodeLinkExpires for a result of Link, or nil if nothing is known
+// CheckLink returns a warning with the code link-unusable or link-expires for a result of Link, or nil if nothing is known
 // against it. It dials no address.
 func (n *Node) CheckLink(ctx context.Context, link invite.Link) (*Problem, error) {
 	members, err := n.replica.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
+	localOnly, err := n.admission.LocalOnly(ctx)
+	if err != nil {
+		return nil, err
+	}
 	check := admission.LinkCheck{
-		Members: members, NoneAllowed: n.cfg.Network.MaxReaders == 0,
+		Members: members, LocalOnly: localOnly, NoneAllowed: n.cfg.Network.MaxReaders == 0,
 		Remote: n.cfg.Profile != ProfileLocal, Internet: n.cfg.Profile == ProfileWAN,
 	}
 	return (*Problem)(check.Problem(link)), nil

@@ -54,6 +54,7 @@ func relayClient(t *testing.T) host.Host {
 }
 
 func TestReadersUseARelayThatLacksTheTopic(t *testing.T) {
+	t.Parallel()
 	relay, member, link := startRelayedFeed(t, func(*Config) {})
 	topic, err := subscriber.Open(deadline(t), link.String(), subscriber.Config{})
 	require.NoError(t, err)
@@ -72,6 +73,7 @@ func TestReadersUseARelayThatLacksTheTopic(t *testing.T) {
 }
 
 func TestRelayAppliesTheLimitsOfReaders(t *testing.T) {
+	t.Parallel()
 	relay, _, link := startRelayedFeed(t, func(cfg *Config) { cfg.Network.MaxReaders = 1 })
 	first, second := relayClient(t), relayClient(t)
 	require.NoError(t, first.Connect(deadline(t), link.Peers[0]))
@@ -88,6 +90,7 @@ func TestRelayAppliesTheLimitsOfReaders(t *testing.T) {
 }
 
 func TestReaderBehindTheRelayBecomesAMember(t *testing.T) {
+	t.Parallel()
 	relay, member, link := startRelayedFeed(t, func(*Config) {})
 	cfg := relayed(t, "reader")
 	cfg.Network.Link = link.String()

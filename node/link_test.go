@@ -35,6 +35,7 @@ func (n *running) set(t *testing.T, key, value string) {
 }
 
 func TestLinkOpensOnItsOwnHostAndFromAStoreWhileOffline(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "node"))
 	n.set(t, "color", "teal")
 	n.set(t, "~/.p2pnode/internal", "1")
@@ -59,6 +60,7 @@ func TestLinkOpensOnItsOwnHostAndFromAStoreWhileOffline(t *testing.T) {
 }
 
 func TestLinkToAFeedGetsRumorsOnThePubsubOfAnApplication(t *testing.T) {
+	t.Parallel()
 	member, h := startFeed(t, 1, func(*Config) {})[0], stockHost(t)
 	ps, err := pubsub.NewGossipSub(t.Context(), h)
 	require.NoError(t, err)
@@ -84,6 +86,7 @@ func TestLinkToAFeedGetsRumorsOnThePubsubOfAnApplication(t *testing.T) {
 }
 
 func TestLinkReachesAMemberThroughALimitedRelay(t *testing.T) {
+	t.Parallel()
 	relayHost, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
 	defer relayHost.Close()
@@ -119,6 +122,7 @@ func TestLinkReachesAMemberThroughALimitedRelay(t *testing.T) {
 
 // A message that exceeded the limit would be lost with its stream.
 func TestRumorsOfAnySizeFitIntoTheRPCsOfRust(t *testing.T) {
+	t.Parallel()
 	n, h := start(t, localConfig(t, "node")), stockHost(t)
 	ps, err := pubsub.NewGossipSub(t.Context(), h, pubsub.WithMaxMessageSize(65_536))
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/vivaldi"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -54,6 +55,21 @@ func (n *Node) followRecords(ctx context.Context) error {
 	return nil
 }
 
+// followDepartures tells discovery which members have said goodbye.
+func (n *Node) followDepartures(ctx context.Context) error {
+	left := liveness.Left.String()
+	for t, err := range n.replica.WatchMembers(ctx) {
+		if err != nil {
+			return feature.IgnoreShutdown(err)
+		}
+		hasReturned := t.From == left && t.To != "forgotten"
+		if t.ID != n.host.ID() && (t.To == left || hasReturned) {
+			n.discovery.SetDeparted(ctx, t.ID, !hasReturned)
+		}
+	}
+	return nil
+}
+
 // discoveryAddrs is how many addresses of one offer discovery keeps, for its dials and the peer cache.
 const discoveryAddrs = 8
 
@@ -69,14 +85,14 @@ func (n *Node) offerAddrs(ctx context.Context, members *replica.Topic, id peer.I
 
 // Reachability statuses, used in Reach.Status and Reachability.Status.
 const (
-	ReachPublic  = "public"  // it has a public address; in Reach, a firewall may still block it
-	ReachPrivate = "private" // it is reachable only from its own network or through a relay
+	reachPublic  = "public"  // it has a public address; in Reach, a firewall may still block it
+	reachPrivate = "private" // it is reachable only from its own network or through a relay
 )
 
 // Reach describes how a member can be reached, judging by its advertised addresses.
 type Reach struct {
 	Addrs    []multiaddr.Multiaddr // its advertised addresses, in its own order; nil if there are none
-	Status   string                // ReachPublic or ReachPrivate; "" if it advertises no address
+	Status   string                // reachPublic or reachPrivate; "" if it advertises no address
 	Protocol int                   // the highest sync protocol version it supports; 0 if it was never connected
 	IPs      []netip.Addr          // its address, then at most one of the other family; may be empty
 }
@@ -119,10 +135,10 @@ func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
 func reachStatus(addrs []multiaddr.Multiaddr) string {
 	for _, addr := range addrs {
 		if _, err := addr.ValueForProtocol(multiaddr.P_CIRCUIT); err != nil && manet.IsPublicAddr(addr) {
-			return ReachPublic
+			return reachPublic
 		}
 	}
-	return ReachPrivate
+	return reachPrivate
 }
 
 // syncVersion returns the highest sync protocol version that a peer announced through identify, or 0 if there is none.
@@ -160,7 +176,7 @@ func (n *Node) Coordinates(ctx context.Context) (map[peer.ID]vivaldi.Coordinate,
 }
 
 // RTT estimates the round-trip time between two members from their published coordinates, without sending anything. It is 0 from a
-// member to itself. If either has no measured coordinate, the error is an *Error with CodeNoCoordinate; if it is not a member, one
+// member to itself. If either has no measured coordinate, the error is an *Error with the code no-coordinate; if it is not a member, one
 // with CodeUnknownMember.
 func (n *Node) RTT(ctx context.Context, a, b peer.ID) (time.Duration, error) {
 	rtt, err := n.coordinates.RTT(ctx, a, b)
@@ -204,7 +220,7 @@ func (n *Node) loadDescription(record []byte) replica.Description {
 	}
 	n.self.Name, n.self.Agent, n.self.Reserved, n.self.Dir, n.self.Log = n.info.Name, "p2pnode/"+n.info.Version, reserved, n.cfg.DataDir, n.log
 	n.address.Load(n.expectedIPs())
-	n.self.ChooseIP = n.chooseAddress
+	n.self.ChooseIP, n.self.LocalOnly = n.chooseAddress, n.boundary != nil
 	return n.self.Load(n.cfg.Node.Tags, n.cfg.Work.Enabled, record, coordinates.Initial(n.cfg.Network.Coordinates))
 }
 

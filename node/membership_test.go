@@ -12,6 +12,7 @@ import (
 )
 
 func TestTheFirstPublicationHoldsTheAddresses(t *testing.T) {
+	t.Parallel()
 	n, err := New(localConfig(t, "a"), Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Close()) }()

@@ -20,7 +20,7 @@ func (n *Node) Metrics() []Metric {
 	all := n.featureMetrics()
 	checks, problems := n.diagnose(context.Background())
 	healthMetrics(&all, checks, problems)
-	return publicMetrics(all)
+	return all
 }
 
 // healthMetrics adds one series for each name of a check, and one for each code of a problem.
@@ -51,10 +51,6 @@ func (n *Node) featureMetrics() feature.Metrics {
 		}
 	}
 	return all
-}
-
-func publicMetrics(all feature.Metrics) []Metric {
-	return convert(all, func(m feature.Metric) Metric { return Metric{m.Name, m.Help, MetricKind(m.Kind), m.Labels, m.Value} })
 }
 
 // ownMetrics adds the metrics of the node as a whole, and those that combine several features.

@@ -21,48 +21,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
-// The types below mirror those of package nat. They are not aliases, because apidiff counts a type that moves to
-// another package as an incompatible change.
-
-// Reachability is what a node knows about how peers can reach it.
-type Reachability struct {
-	// Status is ReachPublic if peers have reached the node or can be expected to, and ReachPrivate if they could not or
-	// it is behind a NAT. It is "" on an isolated network and in profile local.
-	Status string
-
-	Announced                       []multiaddr.Multiaddr // the advertised addresses, including relayed ones
-	Reachable, Unreachable, Untried []multiaddr.Multiaddr // the public addresses, by AutoNAT result
-	Seen                            []Sighting            // the observed addresses, newest last
-	TCPMapping, UDPMapping          string                // NATSame or NATVaries; "" if unknown or without a NAT
-
-	Router   bool      // a gateway that supports UPnP or NAT-PMP was found
-	Mappings []Mapping // the ports that it forwards
-
-	Relays      map[peer.ID][]multiaddr.Multiaddr // the circuit addresses of each relay reservation
-	HolePunches []HolePunch                       // the latest attempt with each peer, newest last
-}
-
-// Mapping is a port mapping on the gateway, created by UPnP or NAT-PMP.
-type Mapping struct {
-	Inside, Outside multiaddr.Multiaddr // the listen address and the external address
-}
-
-// Sighting is an observed address: the source address that a peer saw on a connection with this node.
-type Sighting struct {
-	Addr multiaddr.Multiaddr // a public address, including the transport
-	By   peer.ID
-	At   time.Time
-}
-
-// HolePunch is an attempt to upgrade a relayed connection to a direct one.
-type HolePunch struct {
-	Peer   peer.ID
-	At     time.Time     // when the attempt ended
-	Took   time.Duration // measured from the opening of the relayed connection
-	Dialed bool          // a plain dial succeeded, so no hole punch was needed
-	Err    string        // why the attempt failed; empty on success
-}
-
 // NAT mapping behaviours. Source: RFC 4787, section 4.1.
 const (
 	NATSame   = nat.MappingSame   // endpoint-independent: hole punching is possible
@@ -85,17 +43,11 @@ func (n *Node) newNAT(self peer.ID, simulated bool) *nat.Manager {
 	})
 }
 
-// Reachability returns what this node knows about how peers can reach it.
-func (n *Node) Reachability() Reachability {
-	announced, found := n.host.Addrs(), n.nat.Reachability()
-	return Reachability{
-		Status: found.Status, Announced: announced,
-		Reachable: found.Reachable, Unreachable: found.Unreachable, Untried: found.Untried,
-		TCPMapping: found.TCPMapping, UDPMapping: found.UDPMapping, Router: found.Router, Relays: found.Relays,
-		Seen:        convert(found.Seen, func(s nat.Sighting) Sighting { return Sighting{Addr: s.Addr, By: s.By, At: s.At} }),
-		Mappings:    convert(found.Mappings, func(m nat.Mapping) Mapping { return Mapping(m) }),
-		HolePunches: convert(found.HolePunches, func(p nat.HolePunch) HolePunch { return HolePunch(p) }),
-	}
+// reachability returns what this node knows about how peers can reach it.
+func (n *Node) reachability() nat.Reachability {
+	found := n.nat.Reachability()
+	found.Announced = n.host.Addrs()
+	return found
 }
 
 const (

@@ -69,6 +69,7 @@ func strangersRelay(t *testing.T) (host.Host, string) {
 }
 
 func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
+	t.Parallel()
 	r := start(t, relaying(t))
 	a := start(t, relayed(t, "a", r.address()))
 	awaitRelay(t, a, r.Info().ID)
@@ -91,6 +92,7 @@ func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
 }
 
 func TestMemberRelayRefusesReservationsOfNonMembers(t *testing.T) {
+	t.Parallel()
 	relay, err := peer.AddrInfoFromString(start(t, relaying(t)).address())
 	require.NoError(t, err)
 	stranger, _ := strangersRelay(t)
@@ -99,6 +101,7 @@ func TestMemberRelayRefusesReservationsOfNonMembers(t *testing.T) {
 }
 
 func TestNodeUsesNonMemberRelayIfMembersRefuseAReservation(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for a relay reservation in real time")
 	}
@@ -112,6 +115,7 @@ func TestNodeUsesNonMemberRelayIfMembersRefuseAReservation(t *testing.T) {
 }
 
 func TestStateConvergesThroughLimitedNonMemberRelay(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for a relay reservation in real time")
 	}

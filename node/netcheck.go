@@ -23,19 +23,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/netcheck"
 )
 
-// Values of AddressCheck.Verdict.
-const (
-	AddrReachable   = "reachable"
-	AddrUnreachable = "unreachable"
-	AddrUntried     = "not tested"
-)
-
-// Values of Netcheck.UDP and Netcheck.TCP.
-const (
-	TransportWorks   = "works"
-	TransportBlocked = "blocked" // peers that are reachable over the other transport are not reachable over this one
-)
-
 // Netcheck is a report on this node's outbound and inbound connectivity, as returned by the API and --json. Lists are never
 // null.
 type Netcheck struct {
@@ -65,13 +52,7 @@ type Netcheck struct {
 }
 
 // Dial is the result of a test dial of exactly one address of a peer.
-type Dial struct {
-	Peer    string  `json:"peer"`
-	Addr    string  `json:"addr"` // multiaddr without /p2p/
-	Seconds float64 `json:"seconds"`
-	SeenAs  string  `json:"seen_as,omitempty"` // the source address that the peer observed
-	Why     string  `json:"why,omitempty"`     // why the dial failed; empty on success
-}
+type Dial = dialback.Dial
 
 // Witness is a dial-back peer: a peer that was asked to dial this node, together with its response.
 type Witness struct {
@@ -83,15 +64,6 @@ type Witness struct {
 	Why     string   `json:"why,omitempty"`        // why the response is incomplete
 }
 
-// dialsOf converts dial results to their public type. The result is never nil.
-func dialsOf(results []dialback.Dial) []Dial {
-	dials := make([]Dial, len(results))
-	for i, d := range results {
-		dials[i] = Dial{Peer: d.Peer, Addr: d.Addr, Seconds: d.Seconds, SeenAs: d.SeenAs, Why: d.Why}
-	}
-	return dials
-}
-
 // Cause is one connectivity problem.
 type Cause struct {
 	Code   string `json:"code"` // an error code; see Explain
@@ -100,52 +72,26 @@ type Cause struct {
 }
 
 // RouterCheck describes the NAT in front of this node.
-type RouterCheck struct {
-	Before     bool     `json:"before"`      // there is a NAT: peers observe an address that is not this node's own
-	SeenAs     []string `json:"seen_as"`     // observed IP addresses, newest first
-	UDPMapping string   `json:"udp_mapping"` // same (endpoint-independent) or varies; "" if unknown
-	TCPMapping string   `json:"tcp_mapping"`
-	Forwards   bool     `json:"forwards"` // the gateway supports UPnP or NAT-PMP
-	Forwarded  []string `json:"forwarded"`
-}
+type RouterCheck = netcheck.RouterCheck
 
 // AddressCheck is the result for one address of this node.
-type AddressCheck struct {
-	Addr       string `json:"addr"`
-	Verdict    string `json:"verdict" enum:"reachable,unreachable,not tested"`
-	Told       bool   `json:"told"`       // the address is advertised
-	Configured bool   `json:"configured"` // it comes from network.announce or network.announce_add
-	Why        string `json:"why,omitempty"`
-}
+type AddressCheck = netcheck.AddressCheck
 
 // RelayCheck is the result for one relay.
-type RelayCheck struct {
-	Peer string `json:"peer"`
-	Held bool   `json:"held"`          // this node holds a reservation, so peers can reach it through the relay
-	Full bool   `json:"full"`          // the relay has no reservations left
-	Why  string `json:"why,omitempty"` // why this node has no reservation
-}
+type RelayCheck = netcheck.RelayCheck
 
-// PunchCheck counts hole punching attempts. Only the latest attempt with each peer is counted.
-type PunchCheck struct {
-	Tried  int `json:"tried"`
-	Worked int `json:"worked"`
-}
+// PunchCheck counts hole punching attempts.
+type PunchCheck = netcheck.PunchCheck
 
 // PeerCheck describes the connection to the target peer.
-type PeerCheck struct {
-	ID        string `json:"id"`
-	Path      string `json:"path" enum:",direct,relay"` // "" if not connected
-	Transport string `json:"transport"`
-	Addr      string `json:"addr"`
-}
+type PeerCheck = netcheck.PeerCheck
 
 // Netcheck tests this node's connectivity. It dials the bootstrap peers, asks up to three peers to dial back, and adds what
 // the node has already observed. If about is not empty, it tests the path to that peer in both directions instead. It takes
 // about 7 s if an address does not respond, and 5 s longer if a peer is rate-limiting dial-back requests.
 func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	checker := netcheck.Checker{
-		Host: n.host, Gater: n.gater, NAT: n.nat, Interfaces: n.interfaces, Paths: n.paths, Filter: n.networkFilter, Dialback: n.dialback,
+		Host: n.host, Gater: n.gater, NAT: n.nat, Interfaces: n.interfaces, Failures: &n.failures, Filter: n.networkFilter, Dialback: n.dialback,
 		Bootstrap:  slices.Concat(n.bootstrap.Addrs(), n.admission.PendingAddrs()),
 		Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
 		Local:      n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
@@ -158,12 +104,12 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	return Netcheck{
 		Schema: "p2pnode.netcheck/v1", ID: n.info.ID.String(), Status: c.Status, Cause: c.Cause, Verdict: c.Verdict, ToDo: c.ToDo,
 		UDP: c.UDP, TCP: c.TCP, Reach: c.Reach, Clock: c.Clock, ClockLimit: c.ClockLimit,
-		Router: RouterCheck(c.Router), HolePunch: PunchCheck(c.HolePunch), Peer: (*PeerCheck)(c.Peer), Dials: dialsOf(c.Dials),
-		Causes:    convert(c.Causes, func(p feature.Problem) Cause { return Cause{p.Code, p.Detail, p.Hint} }),
-		Addresses: convert(c.Addresses, func(a netcheck.AddressCheck) AddressCheck { return AddressCheck(a) }),
-		Relays:    convert(c.Relays, func(r netcheck.RelayCheck) RelayCheck { return RelayCheck(r) }),
+		Router: c.Router, HolePunch: c.HolePunch, Peer: c.Peer, Addresses: c.Addresses, Relays: c.Relays,
+		Dials:  append([]Dial{}, c.Dials...),
+		Causes: convert(c.Causes, func(p feature.Problem) Cause { return Cause{p.Code, p.Detail, p.Hint} }),
 		Witnesses: convert(c.DialbackPeers, func(w netcheck.DialbackPeer) Witness {
-			return Witness{Peer: w.Peer.String(), Clock: w.Clock, Status: w.Status, Mapping: w.Mapping, Dials: dialsOf(w.Dials), Why: w.Why}
+			dials := append([]Dial{}, w.Dials...)
+			return Witness{Peer: w.Peer.String(), Clock: w.Clock, Status: w.Status, Mapping: w.Mapping, Dials: dials, Why: w.Why}
 		}),
 	}, nil
 }
@@ -182,6 +128,7 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 		return Netcheck{}, err
 	}
 	n := newNode(cfg, opts)
+	n.standalone = true
 	defer func() { err = errors.Join(err, n.Close()) }()
 	if _, err := os.Stat(cfg.DataDir); err == nil { // do not create a missing directory
 		if n.release, err = LockDir(cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started}); err != nil {
@@ -198,6 +145,7 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	if err := n.makeHost(key, nil); err != nil {
 		return Netcheck{}, public(err)
 	}
+	n.opening.Open(n.bare.Network())
 	if err := n.makeBootstrap(); err != nil {
 		return Netcheck{}, err
 	}
@@ -229,7 +177,7 @@ func (n *Node) settle(ctx context.Context) {
 		return
 	}
 	feature.WaitUntil(ctx, standaloneSettleWait, func() bool {
-		r := n.Reachability()
+		r := n.reachability()
 		return len(r.Relays)+len(r.Reachable) > 0
 	})
 }

@@ -13,9 +13,11 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/netcheck"
 )
 
 func TestNetcheckAsksOthersToDialBack(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
@@ -29,7 +31,7 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 	require.Equal(t, a.Info().ID.String(), c.Witnesses[0].Peer)
 	require.Len(t, c.Addresses, 2, "TCP and QUIC")
 	for _, addr := range c.Addresses {
-		require.Equal(t, AddrReachable, addr.Verdict, addr)
+		require.Equal(t, netcheck.AddrReachable, addr.Verdict, addr)
 	}
 	require.InDelta(t, 0, *c.Clock, 1)
 
@@ -59,6 +61,7 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 }
 
 func TestNetcheckWorksWithoutARunningNode(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}
@@ -68,8 +71,8 @@ func TestNetcheckWorksWithoutARunningNode(t *testing.T) {
 		c, err := NetcheckWithout(deadline(t), cfg, Options{}, peer)
 		require.NoError(t, err)
 		require.Equal(t, CheckOK, c.Status, c.Verdict)
-		require.Equal(t, TransportWorks, c.UDP)
-		require.Equal(t, TransportWorks, c.TCP)
+		require.Equal(t, netcheck.TransportWorks, c.UDP)
+		require.Equal(t, netcheck.TransportWorks, c.TCP)
 	}
 	require.NoDirExists(t, cfg.DataDir, "it leaves nothing behind")
 	members, err := a.Replica().Members(deadline(t))
@@ -88,6 +91,7 @@ func TestNetcheckWorksWithoutARunningNode(t *testing.T) {
 }
 
 func TestDialbackRefusesDNSNameOfAPrivateAddress(t *testing.T) {
+	t.Parallel()
 	names, err := madns.NewResolver(madns.WithDefaultResolver(&madns.MockResolver{
 		IP: map[string][]net.IPAddr{"a.example.org": {{IP: net.IPv4(127, 0, 0, 2)}}},
 	}))

@@ -28,7 +28,6 @@ import (
 // localConfig is a node of profile local with its data in a directory of the test. It also seeds crypto/rand.
 func localConfig(t testing.TB, name string) Config {
 	t.Helper()
-	testseed.SetGlobal(t)
 	cfg := DefaultConfig(ProfileLocal)
 	cfg.DataDir = filepath.Join(t.TempDir(), name)
 	cfg.Node.Name = name
@@ -142,6 +141,7 @@ func TestNodesFormANetworkAndGracefulStopIsSeenAsLeft(t *testing.T) {
 }
 
 func TestANewIdentityComesFromTheKeySource(t *testing.T) {
+	t.Parallel()
 	identity := func(dir string, seed byte) peer.ID {
 		cfg := localConfig(t, "a")
 		cfg.DataDir = dir
@@ -156,6 +156,7 @@ func TestANewIdentityComesFromTheKeySource(t *testing.T) {
 }
 
 func TestARestartedNodeKeepsItsIdentityAndItsState(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	first := start(t, cfg)
 	id := first.Info().ID
@@ -173,6 +174,7 @@ func TestARestartedNodeKeepsItsIdentityAndItsState(t *testing.T) {
 // Before it is ready, a node may lack the records of its earlier runs and would repeat work. An authority that has lost
 // its access list is not ready until the list is restored.
 func TestANodeDoesNotWorkBeforeItIsReady(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
 	require.NoError(t, err)
@@ -199,6 +201,7 @@ func TestANodeDoesNotWorkBeforeItIsReady(t *testing.T) {
 }
 
 func TestNodeWaitsForFirstSyncOnlyIfItMayFindPeers(t *testing.T) {
+	t.Parallel()
 	id, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
 	own, other := "/ip4/192.0.2.1/tcp/1/p2p/"+id.String(), "/ip4/192.0.2.1/tcp/1/p2p/12D3KooWDimrkjAuckZAjs7EV7C1rDF738DymWfeSQeofAajrZGd"
@@ -222,6 +225,7 @@ func TestNodeWaitsForFirstSyncOnlyIfItMayFindPeers(t *testing.T) {
 }
 
 func TestDamagedStoreIsReportedAndRenamed(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	require.NoError(t, start(t, cfg).stop())
 	path := filepath.Join(cfg.DataDir, storeFile)
@@ -231,7 +235,7 @@ func TestDamagedStoreIsReportedAndRenamed(t *testing.T) {
 	status, err := n.Status(context.Background())
 	require.NoError(t, err)
 	require.Len(t, status.Problems, 1)
-	require.Equal(t, CodeStoreCorrupt, status.Problems[0].Code)
+	require.Equal(t, codeStoreCorrupt, status.Problems[0].Code)
 	kept, err := filepath.Glob(path + ".corrupt-*")
 	require.NoError(t, err)
 	require.Len(t, kept, 1)
@@ -241,6 +245,7 @@ func TestDamagedStoreIsReportedAndRenamed(t *testing.T) {
 }
 
 func TestHistorySettingLimitsEarlierValues(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	cfg.State.History = 2
 	n := start(t, cfg)
@@ -255,6 +260,7 @@ func TestHistorySettingLimitsEarlierValues(t *testing.T) {
 }
 
 func TestASecondNodeOnOneDataDirectoryIsRefused(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	start(t, cfg)
 	_, err := New(cfg, Options{})
@@ -271,6 +277,7 @@ func requireCode(t *testing.T, err error, code string, exit int) {
 }
 
 func TestPortInUseIsAnErrorInsteadOfBeingShared(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"/ip4/127.0.0.1/tcp/%s", "/ip4/127.0.0.1/udp/%s/quic-v1"} {
 		t.Run(kind, func(t *testing.T) {
 			cfg := localConfig(t, "a")
@@ -286,6 +293,7 @@ func TestPortInUseIsAnErrorInsteadOfBeingShared(t *testing.T) {
 }
 
 func TestUnavailableListenAddressIsAnErrorUnlessAllowed(t *testing.T) {
+	t.Parallel()
 	for _, lost := range []string{"/ip4/192.0.2.1/tcp/0", "/ip4/192.0.2.1/tcp/4747", "/ip4/192.0.2.1/udp/4747/quic-v1"} {
 		t.Run(lost, func(t *testing.T) {
 			cfg := localConfig(t, "a")
@@ -309,6 +317,7 @@ func TestUnavailableListenAddressIsAnErrorUnlessAllowed(t *testing.T) {
 }
 
 func TestANodeWhoseBootstrapIsDownJoinsWhenItAppears(t *testing.T) {
+	t.Parallel()
 	first := localConfig(t, "a")
 	first.Network.Listen = []string{ownAddress(t)}
 	a := start(t, first)
@@ -332,6 +341,7 @@ func TestANodeWhoseBootstrapIsDownJoinsWhenItAppears(t *testing.T) {
 func ownAddress(t *testing.T) string { return fmt.Sprint("/ip4/127.0.0.1/tcp/", porttest.Reserve(t)) }
 
 func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Name = "other"
@@ -370,6 +380,7 @@ func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 }
 
 func TestLocalProfileDialsOnlyLoopback(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "a"))
 	id, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
@@ -385,6 +396,7 @@ func TestLocalProfileDialsOnlyLoopback(t *testing.T) {
 }
 
 func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {
+	t.Parallel()
 	t.Run("TCP", func(t *testing.T) { startTwins(t, "/ip4/127.0.0.1/tcp/0") })
 	t.Run("QUIC", func(t *testing.T) { startTwins(t, "/ip4/127.0.0.1/udp/0/quic-v1") })
 }
@@ -405,7 +417,7 @@ func startTwins(t *testing.T, listen string) {
 	require.NoError(t, err)
 	require.NoError(t, os.MkdirAll(twin.DataDir, 0o700))
 	require.NoError(t, os.WriteFile(twin.IdentityPath(), key, 0o600))
-	younger, err := New(twin, Options{Version: "test"})
+	younger, err := New(twin, Options{Version: "test", keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	err = younger.Run(deadline(t))
 	var conflict *Error
@@ -426,6 +438,7 @@ func startTwins(t *testing.T, listen string) {
 }
 
 func TestFullDiskErrorAtStartNamesTheDamagedStore(t *testing.T) {
+	t.Parallel()
 	full := fmt.Errorf("state store: create: %w", syscall.ENOSPC)
 	for _, c := range []struct {
 		err          error

@@ -14,6 +14,7 @@ import (
 )
 
 func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
+	t.Parallel()
 	hub := start(t, localConfig(t, "hub"))
 	a, b := localConfig(t, "a"), localConfig(t, "b")
 	a.Network.Listen, b.Network.Listen = []string{ownAddress(t)}, []string{ownAddress(t)}
@@ -37,6 +38,7 @@ func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
 }
 
 func TestDamagedPeerCacheDoesNotPreventStart(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	require.NoError(t, os.MkdirAll(cfg.DataDir, 0o700))
 	path := filepath.Join(cfg.DataDir, "peers.json")
@@ -49,6 +51,7 @@ func TestDamagedPeerCacheDoesNotPreventStart(t *testing.T) {
 }
 
 func TestTheAgeOfTheLastAdvertisementIsExported(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for the first DHT advertisement in real time")
 	}

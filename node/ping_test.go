@@ -15,6 +15,7 @@ import (
 )
 
 func TestPingUsesTheExistingConnection(t *testing.T) {
+	t.Parallel()
 	a, b := start(t, localConfig(t, "a")), start(t, localConfig(t, "b"))
 	ctx := deadline(t)
 	_, err := a.Ping(ctx, b.Info().ID)
@@ -35,6 +36,7 @@ func TestPingUsesTheExistingConnection(t *testing.T) {
 }
 
 func TestConnectDoesNotTrustAnUnresponsiveConnection(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	killed, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
@@ -48,6 +50,7 @@ func TestConnectDoesNotTrustAnUnresponsiveConnection(t *testing.T) {
 }
 
 func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	stranger, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
@@ -66,6 +69,7 @@ func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
 }
 
 func TestRelayOfExtractsTheRelayID(t *testing.T) {
+	t.Parallel()
 	const relay = "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C"
 	require.Equal(t, relay, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1/p2p/"+relay+"/p2p-circuit")).String())
 	require.Empty(t, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1")))

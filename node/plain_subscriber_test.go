@@ -275,6 +275,7 @@ var terseHistories = map[string]func(s *terseNet){
 }
 
 func TestSubscriptionIsTrackedPerPeerNotPerConnection(t *testing.T) {
+	t.Parallel()
 	for _, access := range []string{openToAll, asFeed} {
 		for name, history := range terseHistories {
 			t.Run(access+"/"+name, func(t *testing.T) {
@@ -288,6 +289,7 @@ func TestSubscriptionIsTrackedPerPeerNotPerConnection(t *testing.T) {
 
 // Changes on the topic members are not pushed, so a subscriber gets those of other members only after a graft.
 func TestGraftSentThroughARelayAppliesToTheDirectConnection(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, openToAll, 2)
 		h := s.newTerseHost(testseed.Key(t), libp2p.EnableRelay())
@@ -304,6 +306,7 @@ func TestGraftSentThroughARelayAppliesToTheDirectConnection(t *testing.T) {
 // rust-libp2p reads up to 8 KiB at a time, and fails if its buffer then exceeds 64 KiB. In the worst case the buffer
 // lacked one byte of an RPC before that read.
 func TestLargeWritesFitIntoTheReadBufferOfRust(t *testing.T) {
+	t.Parallel()
 	const buffer, chunk = 64 << 10, 8 << 10
 	for _, access := range []string{openToAll, asFeed} {
 		t.Run(access, func(t *testing.T) {

@@ -24,6 +24,9 @@ import (
 // programTimeout is the default of ProgramConfig.Timeout (guess).
 const programTimeout = 10 * time.Minute
 
+// runsFile lists the runs of work programs that are under way, in the data directory.
+const runsFile = "work-runs"
+
 // ProgramConfig is a program that exec jobs may run on this node: a table [[work.program]] of config.toml.
 type ProgramConfig struct {
 	// Name is what jobs call the program: 1 to 32 characters of [a-z0-9-].
@@ -36,13 +39,13 @@ type ProgramConfig struct {
 	// Timeout is how long the run of one cell may take: 1s to 24h, or 0 for 10m.
 	Timeout time.Duration `toml:"timeout"`
 
-	// Input is how the program gets an item of a list. With "argument", the item replaces each argument "{}", or is the last argument.
-	// With "line", it is a line on standard input. With "json" or "", it is a field of the request on standard input; only such a
-	// program also runs jobs with a range.
+	// Input is how the program gets an item of a list. With "argument", the item replaces each argument "{}", or is the last argument;
+	// "{}" within an argument is refused. With "line", it is a line on standard input. With "json" or "", it is a field of the request
+	// on standard input; only such a program also runs jobs with a range. With "", an item that is a range, such as 0:100, fails.
 	Input string `toml:"input"`
 
-	// PrivateStderr keeps what failed runs print in this node's log. Otherwise all nodes can read the last KiB of their standard error,
-	// and the standard output of failed items.
+	// PrivateStderr keeps what failed runs print in this node's log. Otherwise the submitter can read the last KiB of their standard
+	// error, and all nodes the standard output of failed items.
 	PrivateStderr bool `toml:"private_stderr"`
 
 	// ResultCodes are the exit statuses besides 0 with which a run has a result, such as 1 for grep and diff.
@@ -89,6 +92,7 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 		c.Timeout = cmp.Or(c.Timeout, programTimeout)
 		programs[c.Name] = worker.Program{
 			Timeout:   c.Timeout,
+			Exact:     true,
 			ListsOnly: c.Input == inputArgument || c.Input == inputLine,
 			Run:       func(ctx context.Context, request []byte) ([]byte, error) { return n.runProgram(ctx, c, request) },
 		}
@@ -99,12 +103,12 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 	return programs, nil
 }
 
-// runProgram runs a program for one cell. All nodes see the error.
+// runProgram runs a program for one cell. All nodes see the error, but only the submitter its standard error.
 func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) ([]byte, error) {
 	spec := program.Spec{
 		Command: c.Command, Dir: n.cfg.DataDir, Env: append(program.EventEnv("work", c.Name, "", ""), "P2PNODE_HOME="+n.cfg.DataDir),
 		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput, WholeOutput: true,
-		FailedOutput: true, SuccessCodes: c.ResultCodes,
+		FailedOutput: true, SuccessCodes: c.ResultCodes, Ledger: n.runs,
 	}
 	if err := passItem(&spec, c.Input); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 )
 
 func TestPublishReturnsTheLinkOrWhyThereIsNone(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "authority")
 	cfg.Network.Private = true
 	n := start(t, cfg)
@@ -21,13 +22,14 @@ func TestPublishReturnsTheLinkOrWhyThereIsNone(t *testing.T) {
 	done, err := n.Publish(deadline(t), "unheld")
 	require.NoError(t, err)
 	require.Empty(t, done.Link)
-	require.Equal(t, CodeLinkUnusable, done.Warning.Code)
+	require.Equal(t, codeLinkUnusable, done.Warning.Code)
 	_, err = n.Publish(deadline(t), "members")
 	require.Error(t, err)
 }
 
 // The issuer has only just joined, and so has seen all members for the same time.
 func TestLinkNamesTheMembersThatJoinedFirst(t *testing.T) {
+	t.Parallel()
 	servers := []*running{start(t, localConfig(t, "server"))}
 	join := func(topic string) *running {
 		cfg := localConfig(t, "node")

@@ -11,6 +11,7 @@ import (
 )
 
 func TestEveryTargetOfAQueryHasAnAnswerOrAReason(t *testing.T) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap, cfg.Node.Tags = []string{a.address()}, map[string]string{"role": "db"}

@@ -19,6 +19,7 @@ import (
 
 // The member names itself as a second authority, so none of its own checks stops it.
 func TestPeersRejectReadOnlyMemberThatBypassesItsOwnChecks(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 3, func(i int, cfg *Config, ids []string) {
 		cfg.Consensus.Voters, cfg.Work.Enabled = ids[:1], i == 2
 		if i == 2 {

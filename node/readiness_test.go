@@ -16,6 +16,7 @@ func (n *running) isReady(t *testing.T) bool {
 }
 
 func TestNodeWithoutBootstrapPeersIsNotReadyWhileItFetches(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, byInvite, 1)
 		cfg := localConfig(t, "joiner")

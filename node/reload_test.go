@@ -11,6 +11,7 @@ import (
 )
 
 func TestReloadKeepsChangedTagsAndIsAllOrNothing(t *testing.T) {
+	t.Parallel()
 	cfg := taggedConfig(t, map[string]string{"role": "db", "zone": "eu", "old": "1"})
 	n := start(t, cfg)
 	ctx := deadline(t)
@@ -34,6 +35,7 @@ func TestReloadKeepsChangedTagsAndIsAllOrNothing(t *testing.T) {
 }
 
 func TestReloadReplacesTheBootstrapPeers(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	n, seed := start(t, cfg), start(t, localConfig(t, "b"))
 	cfg.Network.Bootstrap = seed.Addrs()

@@ -10,6 +10,7 @@ import (
 )
 
 func TestRetireWaitsForRingHandoff(t *testing.T) {
+	t.Parallel()
 	nodes, ctx := underFirst(t, 2, func(int, *Config, []string) {}), deadline(t)
 	staying, err := nodes[0].Ring(ctx, "", "cache")
 	require.NoError(t, err)

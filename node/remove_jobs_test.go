@@ -12,6 +12,7 @@ import (
 )
 
 func TestFinishedJobSurvivesRetirementWhileItsOnlyHolderReboots(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 3, func(i int, cfg *Config, _ []string) {
 		if cfg.Work.Enabled = i == 1; i > 0 {
 			cfg.Network.Topics = []string{"side"}
@@ -49,6 +50,7 @@ func TestFinishedJobSurvivesRetirementWhileItsOnlyHolderReboots(t *testing.T) {
 }
 
 func TestSearchKeepsTheCellsOfARetiredWorkerButNotOfARevokedOne(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 3, func(i int, cfg *Config, _ []string) { cfg.Work.Enabled, cfg.Work.Threads = i > 0, 1 })
 	submitter, retired, revoked, ctx := nodes[0], nodes[1], nodes[2], deadline(t)
 	pool, err := submitter.Work("")

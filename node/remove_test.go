@@ -78,6 +78,7 @@ func (n *running) awaitKeysWithout(t *testing.T, gone *running, want int) {
 }
 
 func TestRetireMovesKeysRingAndVoteOfARunningNode(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 4, func(i int, cfg *Config, ids []string) {
 		if i > 0 { // the authority neither votes nor holds the topic
 			cfg.Network.Topics, cfg.Consensus.Voters = []string{"side"}, ids[1:]
@@ -130,6 +131,7 @@ func TestRetireMovesKeysRingAndVoteOfARunningNode(t *testing.T) {
 }
 
 func TestRetiredKeysOutliveTheirRevokedKeeper(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 3, func(int, *Config, []string) {})
 	authority, writer, keeper := nodes[0], nodes[1], nodes[2]
 	allow := func(n *running) {
@@ -142,7 +144,7 @@ func TestRetiredKeysOutliveTheirRevokedKeeper(t *testing.T) {
 	writer.setEverywhere(t, "app/setting")
 	require.NoError(t, writer.stop())
 	_, err := remove(writer, RemoveRetire)
-	requireCode(t, err, CodeCannotRetire, ExitConflict)
+	requireCode(t, err, codeCannotRetire, ExitConflict)
 	require.ErrorContains(t, err, `"app/"`)
 	allow(keeper)
 	_, err = remove(writer, RemoveRetire)
@@ -151,8 +153,6 @@ func TestRetiredKeysOutliveTheirRevokedKeeper(t *testing.T) {
 
 	keeper.setEverywhere(t, "app/own")
 	require.NoError(t, keeper.stop())
-	requireCode(t, AllowRollback(keeper.cfg.DataDir), CodeCannotRollBack, ExitConflict)
-	require.NoError(t, AllowRollback(writer.cfg.DataDir))
 	allow(authority)
 	done, err := remove(keeper, RemoveRevoke)
 	require.NoError(t, err)

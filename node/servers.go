@@ -98,10 +98,17 @@ func (n *Node) dialServer(ctx context.Context, server peer.AddrInfo) error {
 
 // awaitIdentify waits until the protocols of the peers on conns are known, or ctx ends.
 func (n *Node) awaitIdentify(ctx context.Context, conns ...network.Conn) {
-	ids := n.bare.(interface{ IDService() identify.IDService }).IDService()
+	h, canWait := n.bare.(interface{ IDService() identify.IDService })
 	for _, c := range conns {
+		if !canWait { // a later libp2p may hide the service
+			feature.WaitUntil(ctx, identifyTimeout, func() bool {
+				protocols, _ := n.bare.Peerstore().GetProtocols(c.RemotePeer()) // none until then
+				return len(protocols) > 0 || c.IsClosed()
+			})
+			continue
+		}
 		select {
-		case <-ids.IdentifyWait(c):
+		case <-h.IDService().IdentifyWait(c):
 		case <-ctx.Done():
 		}
 	}

@@ -39,6 +39,7 @@ func dhtServer(t *testing.T) (*dht.IpfsDHT, string) {
 }
 
 func TestRelayAtAPrivateAddressIsUsedUnlessItIsHidden(t *testing.T) {
+	t.Parallel()
 	relay := start(t, relaying(t))
 	cfg := relayed(t, "a", relay.address())
 	cfg.Network.NoAnnounce = nil
@@ -48,6 +49,7 @@ func TestRelayAtAPrivateAddressIsUsedUnlessItIsHidden(t *testing.T) {
 }
 
 func TestStaticRelayServesAPrivateNetworkAndReadsNothing(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for the gate's timeout in real time")
 	}
@@ -75,6 +77,7 @@ func TestStaticRelayServesAPrivateNetworkAndReadsNothing(t *testing.T) {
 }
 
 func TestMembersMeetThroughDifferentServersOfOneDHT(t *testing.T) {
+	t.Parallel()
 	first, firstAddr := dhtServer(t)
 	second, secondAddr := dhtServer(t)
 	down, downAddr := dhtServer(t)
@@ -103,6 +106,7 @@ func TestMembersMeetThroughDifferentServersOfOneDHT(t *testing.T) {
 }
 
 func TestHealthNamesServersOfTheWrongKind(t *testing.T) {
+	t.Parallel()
 	_, onlyDHT := dhtServer(t)
 	_, onlyRelay := strangersRelay(t)
 	cfg := relayed(t, "a")
@@ -114,6 +118,7 @@ func TestHealthNamesServersOfTheWrongKind(t *testing.T) {
 }
 
 func TestBadServerSettingsNameTheirFix(t *testing.T) {
+	t.Parallel()
 	const id = "/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C"
 	const at = "/ip4/127.0.0.1/tcp/1"
 	for _, c := range []struct {
@@ -134,6 +139,7 @@ func TestBadServerSettingsNameTheirFix(t *testing.T) {
 }
 
 func TestOwnAddressesWorkAsAPastedBootstrapList(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	cfg.Network.Listen = append(cfg.Network.Listen, "/ip4/127.0.0.1/tcp/0/ws")
 	pasted := "# node a\n" + strings.Join(start(t, cfg).Addrs(), "\n")

@@ -15,6 +15,7 @@ import (
 
 // A misspelt tag would silently drop a default or a check.
 func TestSettingsHaveOnlyKnownTags(t *testing.T) {
+	t.Parallel()
 	const known = `^toml:"\w+"( (range:"\S+ to \S+"|unit:"(MiB|B/s|peer)"|zero:"default"|reload:"true"|(default|local|wan|choices|flag|help):"[^"]+"))*$`
 	for _, s := range settingsOf("", reflect.ValueOf(Config{})) {
 		require.Regexp(t, known, string(s.tag), s.key)
@@ -23,6 +24,7 @@ func TestSettingsHaveOnlyKnownTags(t *testing.T) {
 
 // A tag cannot name a constant.
 func TestDeclaredRangesMatchTheLimitsOfOtherPackages(t *testing.T) {
+	t.Parallel()
 	ranges := map[string]string{}
 	for _, s := range settingsOf("", reflect.ValueOf(Config{})) {
 		ranges[s.key] = s.tag.Get("range")

@@ -142,6 +142,6 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 		return NewError(CodeWrongNetwork, nil, why, "correct the seed's address, or the network's name")
 	default:
 		return NewError(CodeTimeout, err, fmt.Sprintf("%s is reachable, but has not sent its state", seed.ID),
-			"if the network is private, list its authorities in network.authorities and ask one to admit this node")
+			"a private network needs network.invite; a network without authorities needs network.open on a seed across the Internet")
 	}
 }

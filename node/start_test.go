@@ -68,6 +68,7 @@ func TestANodeInMemoryWorksAndTouchesNoFile(t *testing.T) {
 }
 
 func TestANodeInMemoryCanKeepItsKey(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultConfig(ProfileLocal)
 	cfg.Node.IdentityFile = filepath.Join(t.TempDir(), "key")
 	first := background(t, cfg)
@@ -76,6 +77,7 @@ func TestANodeInMemoryCanKeepItsKey(t *testing.T) {
 }
 
 func TestANodeInMemoryRejectsSettingsThatNeedFiles(t *testing.T) {
+	t.Parallel()
 	voter := background(t, DefaultConfig(ProfileLocal)).Info().ID.String()
 	for _, set := range []func(*Config){
 		func(c *Config) { c.Consensus.Voters = []string{voter} },
@@ -108,6 +110,7 @@ func TestARelativeDataDirectoryIsResolvedOnce(t *testing.T) {
 }
 
 func TestJoinNeedsOneGoodSeedAndExplainsBadOnes(t *testing.T) {
+	t.Parallel()
 	ctx := deadline(t)
 	other := DefaultConfig(ProfileLocal)
 	other.Network.Name = "other"
@@ -128,11 +131,12 @@ func TestJoinNeedsOneGoodSeedAndExplainsBadOnes(t *testing.T) {
 }
 
 func TestCloseOfANodeThatRunsAnnouncesItsDeparture(t *testing.T) {
+	t.Parallel()
 	ctx := deadline(t)
-	stays, err := Start(ctx, DefaultConfig(ProfileLocal), Options{})
+	stays, err := Start(ctx, DefaultConfig(ProfileLocal), Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	defer stays.Close()
-	n, err := New(DefaultConfig(ProfileLocal), Options{})
+	n, err := New(DefaultConfig(ProfileLocal), Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()

@@ -22,7 +22,7 @@ import (
 
 // Status returns a summary of the node's current state.
 func (n *Node) Status(ctx context.Context) (Status, error) {
-	s := Status{Info: n.Info(), Uptime: time.Since(n.info.Started), Peers: len(n.host.Network().Peers()), Counters: publicMetrics(n.featureMetrics())}
+	s := Status{Info: n.Info(), Uptime: time.Since(n.info.Started), Peers: len(n.host.Network().Peers()), Counters: n.featureMetrics()}
 	b := n.bootstrap.State()
 	s.Bootstrap = Bootstrap{Wanted: b.Wanted, Connected: b.Connected, Failures: b.Failures}
 	s.Joined = s.Peers > 0 || b.Wanted == 0
@@ -41,7 +41,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.ClockOffset, s.Memory, s.Problems = replica.ClockOffset(r.Members), Memory{Used: room.Used, Limit: room.Limit}, publicProblems(r.Problems)
+	s.ClockOffset, s.Memory, s.Problems = replica.ClockOffset(r.Members), Memory{Used: room.Used, Limit: room.Limit}, r.Problems
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return strings.Compare(a.Level, b.Level) }) // errors before warnings
 	return s, nil
 }
@@ -97,14 +97,16 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 
 // Peers returns the connected peers, sorted by id.
 func (n *Node) Peers() []Peer {
-	names := n.names()
+	names, spreading := n.names(), n.spreading()
 	var all []Peer
 	for _, id := range n.host.Network().Peers() {
 		conns := n.host.Network().ConnsToPeer(id)
 		if len(conns) == 0 {
 			continue
 		}
-		all = append(all, n.peer(id, addrs.BestConn(conns), names[id]))
+		p := n.peer(id, addrs.BestConn(conns), names[id])
+		p.Shortcut, p.Avoided = slices.Contains(spreading.Shortcuts, id), slices.Contains(spreading.Avoided, id)
+		all = append(all, p)
 	}
 	slices.SortFunc(all, func(a, b Peer) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	return all
@@ -126,6 +128,16 @@ func (n *Node) names() map[peer.ID]string {
 		names[m.ID] = m.Name
 	}
 	return names
+}
+
+// spreading returns how the trees use the connections. It is empty while the replica is not running.
+func (n *Node) spreading() (s replica.Spreading) {
+	if feature.Closed(n.ready) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		s, _ = n.replica.Spreading(ctx)
+	}
+	return s
 }
 
 func (n *Node) peer(id peer.ID, c network.Conn, name string) Peer {

@@ -76,6 +76,7 @@ func (n *running) writeUntilHeard(t *testing.T, subs ...*pubsub.Subscription) {
 
 // js-libp2p answers an IWANT with all requested messages in one RPC, however large.
 func TestALargeRPCDoesNotResetASubscriber(t *testing.T) {
+	t.Parallel()
 	n, h := start(t, localConfig(t, "node")), stockHost(t)
 	h.SetStreamHandler(pubsub.GossipSubID_v11, func(s network.Stream) { _, _ = io.Copy(io.Discard, s) })
 	n.accept(t, h)
@@ -96,6 +97,7 @@ func TestALargeRPCDoesNotResetASubscriber(t *testing.T) {
 }
 
 func TestAnAppWithManyTopicsReceivesRumors(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "node"))
 	var subs []*pubsub.Subscription
 	for _, topics := range []int{200, 256, 3000} {
@@ -112,6 +114,7 @@ func TestAnAppWithManyTopicsReceivesRumors(t *testing.T) {
 }
 
 func TestPeerstoreKeepsRelevantProtocolsOfPeerWithMany(t *testing.T) {
+	t.Parallel()
 	n, h := start(t, localConfig(t, "node")), stockHost(t)
 	for i := range 200 {
 		h.SetStreamHandler(protocol.ID(fmt.Sprint("/app/", i)), func(s network.Stream) { s.Reset() })
@@ -128,6 +131,7 @@ func TestPeerstoreKeepsRelevantProtocolsOfPeerWithMany(t *testing.T) {
 }
 
 func TestSubscribersDoNotDisplaceNodesFromTheMesh(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "first")
 	first := start(t, cfg)
 	var subs []*pubsub.Subscription
@@ -152,6 +156,7 @@ func TestSubscribersDoNotDisplaceNodesFromTheMesh(t *testing.T) {
 // The earlier hosts stay connected, as a killed process seems to be until its connection times out. Pubsub reopens a
 // stream at most four times in ten minutes, so there are more restarts than that.
 func TestRestartedSubscriberReceivesRumors(t *testing.T) {
+	t.Parallel()
 	first := start(t, localConfig(t, "first"))
 	cfg := localConfig(t, "second")
 	cfg.Network.Bootstrap = []string{first.address()}
@@ -191,6 +196,7 @@ func (h unclosingHost) SetStreamHandler(id protocol.ID, handler network.StreamHa
 
 // A monitor or an AutoNAT dial-back completes the handshake and hangs up, often before the node has accepted it.
 func TestProbesThatHangUpUseNoConnectionSlots(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "node")
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
 	n := start(t, cfg)

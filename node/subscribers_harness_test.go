@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
@@ -44,8 +45,10 @@ type simFeed struct {
 	net    *quicnet.Network
 	lost   sync.Map // the IP addresses whose packets are lost
 	hosts  int
+	path   *shrinkingPath // nil unless the hosts should discover the MTU
 
-	bitsPerSecond int // of later hosts; 0 means 100 Mbit/s
+	bitsPerSecond int  // of later hosts; 0 means 100 Mbit/s
+	keepConns     bool // later followers leave the connections of their hosts alone
 	members       []*simMember
 	link          invite.Link // with all members
 	token         invite.Token
@@ -58,7 +61,11 @@ type simMember struct {
 }
 
 func startSimFeed(t *testing.T, access string, size int) *simFeed {
-	s := &simFeed{t: t, access: access}
+	return startSimFeedOn(t, nil, access, size)
+}
+
+func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int) *simFeed {
+	s := &simFeed{t: t, access: access, path: path}
 	s.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
 		for _, addr := range []net.Addr{p.From, p.To} {
 			if _, lost := s.lost.Load(addr.(*net.UDPAddr).IP.String()); lost {
@@ -110,6 +117,9 @@ func (s *simFeed) nextIP() string {
 }
 
 func (s *simFeed) transport() libp2p.Option {
+	if s.path != nil {
+		return s.net.TransportThrough(s.bitsPerSecond, s.path.socket)
+	}
 	return s.net.Transport(s.bitsPerSecond)
 }
 
@@ -301,6 +311,7 @@ func (sub *simSubscriber) connectTwice() {
 	member := sub.entry().bare
 	require.NoError(sub.t, sub.host.Network().ClosePeer(member.ID()))
 	require.NoError(sub.t, member.Network().ClosePeer(sub.host.ID()))
+	synctest.Wait() // identify drops the temporary addresses of a peer that has disconnected, also those of a new dial
 	var dials sync.WaitGroup
 	for from, to := range map[host.Host]host.Host{sub.host: member, member: sub.host} {
 		info := peer.AddrInfo{ID: to.ID(), Addrs: to.Network().ListenAddresses()}
@@ -311,7 +322,7 @@ func (sub *simSubscriber) connectTwice() {
 
 func (sub *simSubscriber) follow(ctx context.Context, h host.Host, link invite.Link) error {
 	if sub.access != byInvite {
-		topic, err := subscriber.Open(ctx, link.String(), subscriber.Config{Host: h})
+		topic, err := subscriber.Open(ctx, link.String(), subscriber.Config{Host: h, ReplaceSilent: !sub.keepConns})
 		if err != nil {
 			return err
 		}
@@ -326,7 +337,7 @@ func (sub *simSubscriber) follow(ctx context.Context, h host.Host, link invite.L
 	if cfg.Gate, err = replica.NewGate(sub.token.Authorities...); err != nil {
 		return err
 	}
-	cfg.Peers = sub.token.Peers
+	cfg.Peers, cfg.ReplaceSilent = sub.token.Peers, !sub.keepConns
 	ps, err := pubsub.NewGossipSub(ctx, cfg.Gate.Guard(h))
 	if err != nil {
 		return err

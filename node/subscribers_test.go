@@ -72,17 +72,7 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 		}
 	},
 	"one of two paths fails": func(t *testing.T, s *simFeed) {
-		entry, spare := s.entry(), s.nextIP()
-		used, _ := addrs.IP(entry.Info().Listen[0])
-		s.stopMembers(entry)
-		entry.cfg.Network.Listen = append(entry.cfg.Network.Listen, quicAt(spare))
-		s.lost.Store(spare, true) // so that all connect to the first address
-		s.startMembers(entry)
-		s.subscribe()
-		s.requireGossip()
-		time.Sleep(10 * time.Second)
-		s.lost.Delete(spare)
-		s.lost.Store(used.String(), true)
+		s.subscribeAndLosePath()
 		s.subscribers = slices.DeleteFunc(s.subscribers, func(sub *simSubscriber) bool { return sub.kind == plain })
 
 		s.write("after", "1")
@@ -152,6 +142,7 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 }
 
 func TestSubscribersKeepReceivingAcrossNetworkEvents(t *testing.T) {
+	t.Parallel()
 	for _, access := range []string{openToAll, byInvite, asFeed} {
 		for _, size := range []int{1, 3} {
 			if size > 1 && testing.Short() {
@@ -171,4 +162,36 @@ func TestSubscribersKeepReceivingAcrossNetworkEvents(t *testing.T) {
 			}
 		}
 	}
+}
+
+// subscribeAndLosePath gives the first member two addresses, subscribes at one of them, and makes that one fail.
+func (s *simFeed) subscribeAndLosePath() {
+	entry, spare := s.entry(), s.nextIP()
+	used, _ := addrs.IP(entry.Info().Listen[0])
+	s.stopMembers(entry)
+	entry.cfg.Network.Listen = append(entry.cfg.Network.Listen, quicAt(spare))
+	s.lost.Store(spare, true) // so that all connect to the first address
+	s.startMembers(entry)
+	s.subscribe()
+	s.requireGossip()
+	time.Sleep(10 * time.Second)
+	s.lost.Delete(spare)
+	s.lost.Store(used.String(), true)
+}
+
+// Stock pubsub would forget the subscriptions of the application's own topics.
+func TestFollowerClosesNoConnectionOfItsApplicationWithoutConsent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startSimFeed(t, asFeed, 1)
+		s.keepConns = true
+		s.subscribeAndLosePath()
+		s.subscribers = slices.DeleteFunc(s.subscribers, func(sub *simSubscriber) bool { return sub.kind != follower })
+		conns := s.subscribers[0].host.Network().Conns()
+		require.Len(t, conns, 1)
+		s.write("after", "1")
+		time.Sleep(15 * time.Second) // enough for a replacement, and less than the transport's own timeout
+		require.False(t, conns[0].IsClosed())
+		s.await(time.Minute, "it has the write", func(sub *simSubscriber) bool { return sub.has("after") })
+	})
 }

@@ -47,6 +47,7 @@ func userKeys(t *testing.T, topic *replica.Reader) []string {
 }
 
 func TestLinksToNetworksOfOneNameShareAnApplicationsHost(t *testing.T) {
+	t.Parallel()
 	starts := map[string]func(*testing.T) *running{
 		"open": func(t *testing.T) *running { return start(t, localConfig(t, "publisher")) },
 		"feed": func(t *testing.T) *running { return startFeed(t, 1, func(*Config) {})[0] },
@@ -77,6 +78,7 @@ func TestLinksToNetworksOfOneNameShareAnApplicationsHost(t *testing.T) {
 }
 
 func TestLinksToTwoTopicsShareAnApplicationsHost(t *testing.T) {
+	t.Parallel()
 	n := startFeed(t, 1, func(c *Config) { c.Network.Topics = []string{"main", "news"} })[0]
 	_, err := n.Replica().EditAccess(deadline(t), func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
 		return a.Publish("news")
@@ -93,6 +95,7 @@ func TestLinksToTwoTopicsShareAnApplicationsHost(t *testing.T) {
 }
 
 func TestLinkDoesNotConnectAnApplicationsReplicaToThePublisher(t *testing.T) {
+	t.Parallel()
 	own, publisher := start(t, localConfig(t, "own")), start(t, localConfig(t, "publisher"))
 	own.set(t, "secret", "1")
 	requireOnly(t, publisher, "tea", openLink(t, publisher.link(t), subscriber.Config{Host: own.bare}))
@@ -100,6 +103,7 @@ func TestLinkDoesNotConnectAnApplicationsReplicaToThePublisher(t *testing.T) {
 }
 
 func TestStoreServesOneSubscriptionAtATime(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "publisher"))
 	cfg := subscriber.Config{Store: openStoreIn(t, t.TempDir())}
 	first := openLink(t, n.link(t), cfg)
@@ -111,6 +115,7 @@ func TestStoreServesOneSubscriptionAtATime(t *testing.T) {
 
 // A follower without a link would return the keys and the members that the publisher has lost.
 func TestSubscriptionGivesAPublisherThatLostItsStoreNothing(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, openToAll, 2)
 		sub := s.addSubscriber(follower, testseed.Key(t))
@@ -138,6 +143,7 @@ func TestSubscriptionGivesAPublisherThatLostItsStoreNothing(t *testing.T) {
 }
 
 func TestSubscriberLearnsThatALimitRefusedIt(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, asFeed, 1)
 		s.stopMembers(s.entry())
@@ -163,6 +169,7 @@ func TestSubscriberLearnsThatALimitRefusedIt(t *testing.T) {
 }
 
 func TestOpenThatTimesOutNamesTheLastFailure(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := startSimFeed(t, openToAll, 1)
 		cfg := subscriber.Config{Host: s.net.Host(s.nextIP(), 0)}

@@ -40,6 +40,7 @@ func (n *running) published(t *testing.T) map[string]string {
 }
 
 func TestConcurrentChangesOfTagsKeepTheRestOfTheDescription(t *testing.T) {
+	t.Parallel()
 	n := start(t, localConfig(t, "a"))
 	ctx := deadline(t)
 	for n.published(t)[description.AddrsKey] == "" {
@@ -62,6 +63,7 @@ func TestConcurrentChangesOfTagsKeepTheRestOfTheDescription(t *testing.T) {
 }
 
 func TestOnlyTheDifferenceFromTheConfiguredTagsSurvivesARestart(t *testing.T) {
+	t.Parallel()
 	cfg := taggedConfig(t, map[string]string{"zone": "eu", "rack": "1", "role": "db"})
 	n := start(t, cfg)
 	_, err := n.SetTags(deadline(t), TagChange{Set: map[string]string{"zone": "us", "drain": ""}, Delete: []string{"role", "absent"}})
@@ -80,6 +82,7 @@ func TestOnlyTheDifferenceFromTheConfiguredTagsSurvivesARestart(t *testing.T) {
 }
 
 func TestARejectedChangeOfTagsHasNoEffect(t *testing.T) {
+	t.Parallel()
 	cfg := taggedConfig(t, map[string]string{"big": strings.Repeat("x", 300)})
 	n := start(t, cfg)
 	for want, change := range map[string]TagChange{

@@ -84,7 +84,7 @@ func (n *Node) JoinTopic(ctx context.Context, name string) error {
 // cells of the topic's jobs, leaves its rings, withdraws its gauges and suspends its handlers. Its keys, events and jobs remain with
 // the other holders. The topic's Broadcaster, Rings, Aggregator and Pool stop for good; after JoinTopic the node has new ones.
 //
-// The error is an *Error with CodeTopicInUse for the default topic, those of consensus and the catalog and, without o.Force, while the node is a
+// The error is an *Error with the code topic-in-use for the default topic, those of consensus and the catalog and, without o.Force, while the node is a
 // member with handoff of one of the topic's rings. The other errors are those of StorageError and of replica.Replica.LeaveTopic, such
 // as *replica.LastHolderError.
 func (n *Node) LeaveTopic(ctx context.Context, name string, o replica.LeaveOptions) error {

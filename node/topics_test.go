@@ -17,6 +17,7 @@ import (
 )
 
 func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
+	t.Parallel()
 	ctx := deadline(t)
 	a, b := start(t, localConfig(t, "a")), start(t, localConfig(t, "b"))
 	require.NoError(t, b.Join(ctx, a.Addrs()...))
@@ -71,6 +72,7 @@ func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 }
 
 func TestRefusedTopicChangesHaveNoEffect(t *testing.T) {
+	t.Parallel()
 	ctx, cfg := deadline(t), localConfig(t, "a")
 	for i := range topics.Max - 1 {
 		cfg.Network.Topics = append(cfg.Network.Topics, fmt.Sprint("t", i))
@@ -88,6 +90,7 @@ func TestRefusedTopicChangesHaveNoEffect(t *testing.T) {
 }
 
 func TestDamagedTopicsFilePreventsTheStart(t *testing.T) {
+	t.Parallel()
 	cfg := localConfig(t, "a")
 	require.NoError(t, os.Mkdir(cfg.DataDir, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "topics.json"), []byte(`{"joined":["lo`), 0o600))

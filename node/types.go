@@ -7,9 +7,11 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-// Info describes a node. Only Addrs changes while the node runs.
+// Info describes a node. Only Addrs and Topics change while the node runs.
 type Info struct {
 	ID      peer.ID
 	Name    string
@@ -42,8 +44,10 @@ type Peer struct {
 	Transport string // tcp, quic-v1; for a browser ws, webtransport, webrtc-direct
 	Addr      multiaddr.Multiaddr
 	Relayed   bool
-	RTT       time.Duration // 0 if not measured
+	RTT       time.Duration // a mean of occasional measurements, which may be old, or 0; Node.Ping measures it now
 	Mesh      []string      // the topics whose gossipsub mesh includes the peer
+	Shortcut  bool          // one end has chosen the connection to shorten the push trees
+	Avoided   bool          // the trees use the connection only if they have no other path
 	Agent     string
 	Since     time.Time
 }
@@ -107,29 +111,17 @@ type WorkStatus struct {
 }
 
 // Problem is a condition that an operator may need to act on.
-type Problem struct {
-	Level  string // warn, error
-	Code   string // an error code; see Explain
-	Detail string
-	Hint   string
-}
+type Problem = feature.Problem
 
 // MetricKind distinguishes counters from gauges.
-type MetricKind uint8
+type MetricKind = feature.MetricKind
 
 const (
 	// Counter only increases during the life of the process.
-	Counter MetricKind = iota
+	Counter = feature.Counter
 	// Gauge can increase and decrease.
-	Gauge
+	Gauge = feature.Gauge
 )
 
-// Metric is one sample of a metric. Names follow the Prometheus conventions: the prefix p2pnode_, base units, and _total for
-// counters.
-type Metric struct {
-	Name   string
-	Help   string
-	Kind   MetricKind
-	Labels map[string]string // bounded in number; never a key or a job
-	Value  float64
-}
+// Metric is one sample of a metric.
+type Metric = feature.Metric

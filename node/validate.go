@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
@@ -40,21 +42,52 @@ type Fault struct {
 	Err   error  // a more specific error, such as *bootstrap.AddrError; may be nil
 }
 
-func (f Fault) String() string { return fmt.Sprintf("%s = %s: %s", f.Field, f.Value, f.Want) }
+// What an error repeats of a configuration. Guesses: a multiaddr with a relay fits, and the error fits on a screen.
+const (
+	maxFaultText   = 300 // bytes of a value, and of its explanation
+	maxFaultsShown = 20
+)
 
-// ConfigError lists every invalid setting of a Config, in field order.
+func (f Fault) String() string {
+	return fmt.Sprintf("%s = %s: %s", f.Field, input.Clip(f.Value, maxFaultText), input.Clip(f.Want, maxFaultText))
+}
+
+// ConfigError lists every invalid setting of a Config, in field order. Its text shows a repeated mistake once, with its count.
 type ConfigError struct{ Faults []Fault }
+
+// tableIndex matches the position of a table in a Field such as service[2].port.
+var tableIndex = regexp.MustCompile(`\[\d+\]`)
 
 func (e *ConfigError) Error() string {
 	if len(e.Faults) == 1 {
 		return e.Faults[0].String()
 	}
-	lines := make([]string, 0, len(e.Faults)+1)
-	lines = append(lines, fmt.Sprintf("%d settings are invalid", len(e.Faults)))
-	for _, f := range e.Faults {
-		lines = append(lines, "  "+f.String())
+	mistake := func(f Fault) Fault {
+		if len(e.Faults) > maxFaultsShown { // too many to show each value
+			f.Value = ""
+		}
+		return Fault{Field: tableIndex.ReplaceAllString(f.Field, ""), Value: f.Value, Want: f.Want}
 	}
-	return strings.Join(lines, "\n")
+	var first []Fault
+	counts := map[Fault]int{}
+	for _, f := range e.Faults {
+		key := mistake(f)
+		if counts[key]++; counts[key] == 1 {
+			first = append(first, f)
+		}
+	}
+	text, omitted := fmt.Sprintf("%d settings are invalid", len(e.Faults)), len(e.Faults)
+	for _, f := range first[:min(len(first), maxFaultsShown)] {
+		text += "\n  " + f.String()
+		n := counts[mistake(f)]
+		if omitted -= n; n > 1 {
+			text += fmt.Sprintf(" (%d times)", n)
+		}
+	}
+	if omitted > 0 {
+		text += fmt.Sprintf("\n  and %d more", omitted)
+	}
+	return text
 }
 
 // Validate reports all invalid settings at once, as an *Error that wraps a *ConfigError. It checks only c itself, not files
@@ -104,7 +137,7 @@ func (v *validator) err() error {
 	}
 	cause := &ConfigError{Faults: v.faults}
 	if addr := (*bootstrap.AddrError)(nil); len(v.faults) == 1 && errors.As(v.faults[0].Err, &addr) {
-		return NewError(addr.Slug, errors.Join(cause, addr), addr.Detail, addr.Hint)
+		return NewError(addr.Slug, errors.Join(cause, addr), input.Clip(addr.Detail, 2*maxFaultText), input.Clip(addr.Hint, 2*maxFaultText))
 	}
 	return NewError(CodeBadConfig, cause, cause.Error(), "")
 }

@@ -31,6 +31,7 @@ type worldNetwork struct {
 	t       *testing.T
 	options worldOptions
 	net     *quicnet.Network
+	nodes   []*running                             // by machine; nil for gossipsub
 	publish []func(key string, value []byte) error // by machine
 
 	mu       sync.Mutex
@@ -38,14 +39,14 @@ type worldNetwork struct {
 	loss     float64
 	silent   map[int]bool
 	lastDue  map[[2]int]time.Time // by sender and receiver
-	bytes    int                  // sent by running machines, with IP and UDP headers
+	bytes    map[int]int          // by running sender, with IP and UDP headers
 	arrivals map[string]map[int]time.Time
 }
 
 func newWorldNetwork(t *testing.T, o worldOptions) *worldNetwork {
 	w := &worldNetwork{
 		Globe: globe.New(o.seed, o.sites), t: t, options: o, rng: rand.New(rand.NewPCG(o.seed, 1)),
-		silent: map[int]bool{}, lastDue: map[[2]int]time.Time{}, arrivals: map[string]map[int]time.Time{},
+		silent: map[int]bool{}, bytes: map[int]int{}, lastDue: map[[2]int]time.Time{}, arrivals: map[string]map[int]time.Time{},
 	}
 	w.net = quicnet.New(t, w.transit)
 	return w
@@ -64,7 +65,7 @@ func machineAt(ip net.IP) int { return int(ip.To4()[1]) + 256*int(ip.To4()[2]) }
 
 // hasOnlyRelay reports whether a machine can exchange packets with machine 0 alone.
 func (w *worldNetwork) hasOnlyRelay(machine int) bool {
-	return machine >= w.options.nodes-w.options.relayed
+	return machine < w.options.nodes && machine >= w.options.nodes-w.options.relayed
 }
 
 func (w *worldNetwork) needsRelay(a, b int) bool {
@@ -89,7 +90,7 @@ func (w *worldNetwork) transit(p *simnet.Packet) time.Duration {
 	if w.silent[from] {
 		return quicnet.Lost
 	}
-	w.bytes += headers + reflect.ValueOf(p).Elem().FieldByName("buf").Len() // simnet exports no length
+	w.bytes[from] += headers + reflect.ValueOf(p).Elem().FieldByName("buf").Len() // simnet exports no length
 	if w.silent[to] || w.needsRelay(from, to) || w.rng.Float64() < w.loss {
 		return quicnet.Lost
 	}
@@ -101,12 +102,19 @@ func (w *worldNetwork) transit(p *simnet.Packet) time.Duration {
 	return w.lastDue[path].Sub(now)
 }
 
-// takeBytes returns the bytes that were sent since the last call.
-func (w *worldNetwork) takeBytes() (bytes int) {
+// takeBytesByMachine returns the bytes that were sent since it or takeBytes was last called.
+func (w *worldNetwork) takeBytesByMachine() (bytes map[int]int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	bytes, w.bytes = w.bytes, 0
+	bytes, w.bytes = w.bytes, map[int]int{}
 	return bytes
+}
+
+func (w *worldNetwork) takeBytes() (sum int) {
+	for _, bytes := range w.takeBytesByMachine() {
+		sum += bytes
+	}
+	return sum
 }
 
 // arrived records that a machine has a change.
@@ -132,22 +140,28 @@ func withoutAutoNAT(c *libp2p.Config) error {
 
 // startNodes does not wait for one node to be ready before it starts the next, which would take minutes in a large network.
 func (w *worldNetwork) startNodes() {
+	w.nodes = make([]*running, w.options.nodes)
 	w.publish = make([]func(key string, value []byte) error, w.options.nodes)
-	first := w.startNode(0, nil)
-	bootstrap := []string{quicAt(w.ip(0)) + "/p2p/" + first.Info().ID.String()}
+	w.startMachine(0, nil)
 	var starting sync.WaitGroup
 	for machine := 1; machine < w.options.nodes; machine++ {
 		time.Sleep(startInterval)
-		starting.Go(func() { w.startNode(machine, bootstrap) })
+		starting.Go(func() { w.startMachine(machine, w.bootstrap()) })
 	}
 	starting.Wait()
 }
 
+func (w *worldNetwork) bootstrap() []string {
+	return []string{quicAt(w.ip(0)) + "/p2p/" + w.nodes[0].Info().ID.String()}
+}
+
+// startNode starts a node, also on a machine beyond those of the options.
 func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
 	cfg := DefaultConfig(w.options.profile)
 	cfg.Node.Name, cfg.API.Listen = fmt.Sprint("n", machine), "off"
 	cfg.Network.MDNS, cfg.Network.UPnP = false, false // they would use the real network
 	cfg.Network.Listen, cfg.Network.Bootstrap = []string{quicAt(w.ip(machine))}, bootstrap
+	cfg.Network.Open = true
 	cfg.Network.RelayService = machine == 0 && w.options.relayed > 0
 	if w.hasOnlyRelay(machine) {
 		cfg.Network.Relay = RelayOnly
@@ -155,7 +169,13 @@ func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
 		cfg.Network.Announce = cfg.Network.Listen
 	}
 	transport := libp2p.ChainOptions(w.net.Transport(w.options.bitsPerSecond), withoutAutoNAT)
-	n := startWith(w.t, cfg, Options{transport: &transport})
+	return startWith(w.t, cfg, Options{transport: &transport})
+}
+
+// startMachine starts a node that publishes and watches the changes of the loads.
+func (w *worldNetwork) startMachine(machine int, bootstrap []string) {
+	n := w.startNode(machine, bootstrap)
+	w.nodes[machine] = n
 	topic := n.topic(w.t)
 	go func() {
 		for event := range topic.Watch(w.t.Context(), "") {
@@ -166,7 +186,6 @@ func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
 		_, err := topic.Set(w.t.Context(), key, value, replica.WriteOptions{})
 		return err
 	}
-	return n
 }
 
 // startGossipsub starts plain gossipsub peers with flood publishing, which is their fastest setting. They get random neighbours, and

@@ -36,6 +36,13 @@ type worldOptions struct {
 	seed                  uint64
 }
 
+func worldOptionsFromFlags() worldOptions {
+	return worldOptions{
+		nodes: *worldNodes, sites: *worldSites, relayed: *worldRelayed, profile: *worldProfile,
+		jitter: *worldJitter, bitsPerSecond: *worldMbits * 1e6, seed: *worldSeed,
+	}
+}
+
 // worldLoad is a series of writes at random times, by random machines.
 type worldLoad struct {
 	perSecond float64
@@ -60,13 +67,11 @@ var worldLoadsByName = map[string]worldLoad{
 //
 //	go test ./node -run WorldwideSpreading -v -world many,loss,silent -world-jitter 2ms
 func TestWorldwideSpreading(t *testing.T) {
+	t.Parallel()
 	if *worldLoads == "" {
 		t.Skip("runs only with -world")
 	}
-	o := worldOptions{
-		nodes: *worldNodes, sites: *worldSites, relayed: *worldRelayed, profile: *worldProfile,
-		jitter: *worldJitter, bitsPerSecond: *worldMbits * 1e6, seed: *worldSeed,
-	}
+	o := worldOptionsFromFlags()
 	names := strings.Split(*worldLoads, ",")
 	for _, name := range names {
 		require.Contains(t, worldLoadsByName, name, "-world names an unknown load")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestWriteRuleKeepsValuesOnATopicThatTheAuthorityLacks(t *testing.T) {
+	t.Parallel()
 	nodes := underFirst(t, 4, func(i int, cfg *Config, _ []string) {
 		if i > 0 {
 			cfg.Network.Topics = []string{"side"}
@@ -24,7 +25,7 @@ func TestWriteRuleKeepsValuesOnATopicThatTheAuthorityLacks(t *testing.T) {
 		return r.Topics, err
 	}
 	_, err := change(authority, false, RuleOptions{})
-	requireCode(t, err, CodeCannotKeepKeys, ExitConflict)
+	requireCode(t, err, codeCannotKeepKeys, ExitConflict)
 
 	kept := []RuleTopic{{Topic: "side", Kept: 1}}
 	for i, step := range []struct {

@@ -135,7 +135,7 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 		m := member{id: w.ID, seed: j.seed(w.ID)}
 		if r := j.workers[w.ID]; r != nil {
 			m.lease = r.lease.Cells.Subtract(j.done)
-			m.brief = j.defined && now.Sub(r.moved) < briefLease && float64(j.cells.Numbers(m.lease)) < briefLease.Seconds()*j.problem.Rate()
+			m.brief = j.defined && now.Sub(r.moved) < briefLease && float64(j.cells.numbers(m.lease)) < briefLease.Seconds()*j.problem.Rate()
 		}
 		v.participants = append(v.participants, m)
 		v.leased = v.leased.Union(m.lease)
@@ -169,7 +169,7 @@ func (j *job) takesPart(w ID, workers int, now time.Time) bool {
 	}
 	expected := Cadence(workers)
 	if j.defined {
-		seconds := float64(j.cells.Numbers(r.lease.Cells)) / j.problem.Rate() * float64(1+r.lease.Load)
+		seconds := float64(j.cells.numbers(r.lease.Cells)) / j.problem.Rate() * float64(1+r.lease.Load)
 		expected += time.Duration(min(seconds, 1e8) * float64(time.Second)) // capped at about three years, to avoid overflow
 	}
 	return now.Sub(r.moved) <= leasePatience*expected

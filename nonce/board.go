@@ -41,6 +41,7 @@ type Board struct {
 	epoch     uint64     // epoch of the current snapshot; see BeginSnapshot
 	refused   map[Reason]uint64
 	contact   Contact
+	appended  appendedPage
 }
 
 // NewBoard returns an empty Board that accepts jobs of the given kinds.
@@ -56,7 +57,7 @@ func NewBoard(kinds Kinds) *Board {
 }
 
 // Apply applies the value that owner has published under key; a nil value means that the key was deleted. If the value is rejected,
-// Apply withdraws the owner's previous value for that key, counts the rejection and returns a *RefusedError. Valid results are accepted
+// Apply withdraws the owner's previous value for that key, counts the rejection and returns a *refusedError. Valid results are accepted
 // even if other results in the same value are rejected.
 func (b *Board) Apply(owner ID, key string, value []byte, now time.Time) (Change, error) {
 	k, err := ParseKey(key)
@@ -79,7 +80,7 @@ func (b *Board) Apply(owner ID, key string, value []byte, now time.Time) (Change
 func (b *Board) Refused() map[Reason]uint64 { return maps.Clone(b.refused) }
 
 func (b *Board) count(err error) error {
-	if r, ok := errors.AsType[*RefusedError](err); ok {
+	if r, ok := errors.AsType[*refusedError](err); ok {
 		b.refused[r.Reason]++
 	}
 	return err
@@ -184,7 +185,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	if b.defines[owner] >= MaxJobs {
 		return false, refuse(TooManyJobs, "%v has %d jobs defined already", owner, MaxJobs)
 	}
-	def, err := DecodeJob(value)
+	def, err := decodeJob(value)
 	if err != nil {
 		return false, err
 	}
@@ -238,7 +239,9 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	j.frozenOutputs = j.look(ID{}, nil, now).withoutResults()
 	if j.ended = j.frozen.State; j.ended == Running || j.ended == Failed {
 		j.ended = Canceled
+		j.describeLeft(&j.frozen)
 	}
+	j.frozen.Running = nil
 	j.frozen.State, j.frozen.Leased, j.frozen.Workers, j.frozen.Waiting, j.frozen.Map = j.ended, 0, 0, Waiting{}, ""
 	j.noteRemoval()
 	j.defined, j.problem, j.done, j.claimed, j.hits = false, nil, RangeSet{}, 0, 0
@@ -345,7 +348,7 @@ func (b *Board) sayLease(j *job, r *record, value []byte, now time.Time) error {
 // holds returns an error if sets contain a cell that the job does not have. It accepts anything while the job is undefined.
 func (j *job) holds(what string, sets ...RangeSet) error {
 	for _, cells := range sets {
-		if end := cells.End(); j.defined && end > j.cells.Count() {
+		if end := cells.end(); j.defined && end > j.cells.Count() {
 			return refuse(OutsideJob, "%s reaches cell %d, the job has %d", what, end-1, j.cells.Count())
 		}
 	}
@@ -387,7 +390,7 @@ func (b *Board) sayEnd(j *job, owner ID, value []byte) error {
 	r.hasEnd, r.end, r.endEpoch = false, End{}, b.epoch
 	var err error
 	if value != nil {
-		r.end, err = DecodeEnd(value)
+		r.end, err = decodeEnd(value)
 		r.hasEnd = err == nil
 	}
 	if owner != j.submitter {
@@ -435,7 +438,7 @@ func (j *job) tally() {
 		for _, r := range j.workers {
 			j.reported = j.reported.Union(r.done)
 		}
-		j.onlySaved = j.cells.Numbers(j.saved.cells.Subtract(j.reported))
+		j.onlySaved = j.cells.numbers(j.saved.cells.Subtract(j.reported))
 		j.reported = j.reported.Union(j.saved.cells)
 	}
 	j.done, j.changed, j.shrunk = j.counted(), false, false
@@ -453,7 +456,7 @@ func (j *job) recount(r *record) {
 	if !done.Subtract(was).Empty() {
 		r.moved = r.changed
 	}
-	nonces := j.cells.Numbers(done)
+	nonces := j.cells.numbers(done)
 	j.claimed += nonces - r.nonces
 	j.shrunk = j.shrunk || !was.Subtract(done).Empty()
 	j.reported = j.reported.Union(done)

@@ -123,7 +123,7 @@ func TestFinishedCellsCountOnlyOnceTheirResultsArrive(t *testing.T) {
 
 func TestFalseResultsAreCountedAndValidOnesKept(t *testing.T) {
 	x := newTable(t, all)
-	var refused *RefusedError
+	var refused *refusedError
 	require.ErrorAs(t, x.apply(1, Key{Part: PartFound}, results(41, 77, 43)), &refused)
 	require.Equal(t, FalseResult, refused.Reason)
 	require.ErrorAs(t, x.apply(2, Key{Part: PartFound}, results(142)), &refused)

@@ -12,8 +12,8 @@ type Cells struct {
 	count uint64
 }
 
-// NewCells splits r into the fewest cells of at most size numbers each. An empty range or a size of 0 gives no cells.
-func NewCells(r Range, size uint64) Cells {
+// newCells splits r into the fewest cells of at most size numbers each. An empty range or a size of 0 gives no cells.
+func newCells(r Range, size uint64) Cells {
 	if r.Len() == 0 || size == 0 {
 		return Cells{}
 	}
@@ -33,8 +33,8 @@ func (c Cells) bound(i uint64) uint64 {
 	return c.all.Start + q
 }
 
-// Numbers returns the total length of the cells in set, all of which must be below Count.
-func (c Cells) Numbers(set RangeSet) uint64 {
+// numbers returns the total length of the cells in set, all of which must be below Count.
+func (c Cells) numbers(set RangeSet) uint64 {
 	var n uint64
 	for r := range set.Runs() {
 		n += c.bound(r.End) - c.bound(r.Start)
@@ -69,8 +69,8 @@ func DefaultCell(length uint64, workers int, rate float64) uint64 {
 	return max(size, 1)
 }
 
-// CheckCell returns an error if size is not a valid cell size for r.
-func CheckCell(r Range, size uint64) error { return checkCell(r, size, MaxCells) }
+// checkCellSize returns an error if size is not a valid cell size for r.
+func checkCellSize(r Range, size uint64) error { return checkCell(r, size, MaxCells) }
 
 // CheckNewCell returns an error if size is not a suitable cell size for a new job with the given number of workers. A worker can record
 // only a limited number of done cells, and a job never ends if all its workers reach that limit. A job may therefore have at most 32,768
@@ -83,7 +83,7 @@ func checkCell(r Range, size, most uint64) error {
 	if size == 0 {
 		return fmt.Errorf("cell size is 0, want at least 1")
 	}
-	if n := NewCells(r, size).Count(); n > most {
+	if n := newCells(r, size).Count(); n > most {
 		return fmt.Errorf("cell size %d cuts range %v into %d cells, at most %d: use %d or more", size, r, n, most, ceilDiv(r.Len(), most))
 	}
 	return nil

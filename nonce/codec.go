@@ -3,6 +3,7 @@ package nonce
 import (
 	"encoding/hex"
 	"encoding/json"
+	"math"
 	"strconv"
 	"time"
 )
@@ -114,12 +115,20 @@ type resultJSON struct {
 	Hash   string  `json:"hash,omitempty"`
 	Value  string  `json:"value,omitempty"`  // in place of the hash, in an exec job
 	Worker string  `json:"worker,omitempty"` // set only in an End
+	Took   decimal `json:"ms,omitempty"`
+}
+
+// millisOf rounds up, because 0 means that the duration is unknown.
+func millisOf(d time.Duration) decimal { return decimal((d + time.Millisecond - 1) / time.Millisecond) }
+
+func durationOf(ms decimal) time.Duration {
+	return time.Duration(min(ms, math.MaxInt64/2/decimal(time.Millisecond))) * time.Millisecond
 }
 
 // writeResult returns r without its worker.
 func writeResult(r Result) resultJSON {
 	if r.Value != "" {
-		return resultJSON{Nonce: decimal(r.Nonce), Value: r.Value}
+		return resultJSON{Nonce: decimal(r.Nonce), Value: r.Value, Took: millisOf(r.Took)}
 	}
 	return resultJSON{Nonce: decimal(r.Nonce), Hash: r.Hash.String()}
 }
@@ -127,7 +136,9 @@ func writeResult(r Result) resultJSON {
 // read returns r without its worker.
 func (r resultJSON) read() (Result, error) {
 	if r.Hash == "" && r.Value != "" {
-		return ValueResult(uint64(r.Nonce), r.Value), nil
+		result := ValueResult(uint64(r.Nonce), r.Value)
+		result.Took = durationOf(r.Took)
+		return result, nil
 	}
 	hash, err := ParseHash(r.Hash)
 	return Result{Nonce: uint64(r.Nonce), Hash: hash}, err
@@ -154,8 +165,8 @@ func EncodeJob(j *Job) []byte {
 	})
 }
 
-// DecodeJob decodes a definition and checks everything that does not depend on the job's kind.
-func DecodeJob(value []byte) (Job, error) {
+// decodeJob decodes a definition and checks everything that does not depend on the job's kind.
+func decodeJob(value []byte) (Job, error) {
 	var v jobJSON
 	if err := decode(value, MaxValue, &v); err != nil {
 		return Job{}, err
@@ -170,7 +181,7 @@ func DecodeJob(value []byte) (Job, error) {
 	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name, Attached: v.Attached, Note: v.Note}
 	j.Room, j.RepeatSlow, j.SavesProgress = int(min(v.Room, MaxRoom)), v.Repeat, v.Saves
 	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
-	if j.Range, err = ParseRange(v.Range); err != nil {
+	if j.Range, err = parseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)
 	}
 	if j.Target, err = ParseTarget(v.Target); err != nil {
@@ -228,7 +239,7 @@ func DecodeLease(value []byte) (Lease, error) {
 }
 
 func parseLeased(text string) (RangeSet, error) {
-	s, err := ParseRangeSet(text, MaxLease)
+	s, err := parseRangeSet(text, MaxLease)
 	if err == nil && s.Len() > MaxLease {
 		return RangeSet{}, refuse(TooManyCells, "%d cells leased, at most %d", s.Len(), MaxLease)
 	}
@@ -254,7 +265,7 @@ func DecodeDone(value []byte) (Segment, error) {
 	if v.Results > MaxResults {
 		return Segment{}, refuse(TooManyResults, "segment claims %d results, at most %d", uint64(v.Results), MaxResults)
 	}
-	cells, err := ParseRangeSet(v.Cells, maxSegmentRuns)
+	cells, err := parseRangeSet(v.Cells, maxSegmentRuns)
 	if err != nil {
 		return Segment{}, err
 	}
@@ -299,8 +310,8 @@ func EncodeEnd(e End) []byte {
 	return encode(v)
 }
 
-// DecodeEnd decodes a submitter's end record, without verifying it.
-func DecodeEnd(value []byte) (End, error) {
+// decodeEnd decodes a submitter's end record, without verifying it.
+func decodeEnd(value []byte) (End, error) {
 	var v endJSON
 	if err := decode(value, MaxValue, &v); err != nil {
 		return End{}, err

@@ -41,7 +41,7 @@ func TestGoldenValues(t *testing.T) {
 func TestUnknownFieldsAreIgnored(t *testing.T) {
 	want := hundred()
 	value := EncodeJob(&want)
-	got, err := DecodeJob([]byte(`{"verify":3,` + string(value[1:])))
+	got, err := decodeJob([]byte(`{"verify":3,` + string(value[1:])))
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	lease, err := DecodeLease([]byte(`{"cells":"3","rate":{"1m":5}}`))
@@ -70,7 +70,7 @@ func TestValuesOverALimitAreRefused(t *testing.T) {
 			if value == string(EncodeJob(&j)) {
 				t.Errorf("%s is not in %s", old, value)
 			}
-			_, err := DecodeJob([]byte(value))
+			_, err := decodeJob([]byte(value))
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func TestValuesOverALimitAreRefused(t *testing.T) {
 		return func() error { _, err := DecodeFound([]byte(text), id(1)); return err }
 	}
 	end := func(text string) func() error {
-		return func() error { _, err := DecodeEnd([]byte(text)); return err }
+		return func() error { _, err := decodeEnd([]byte(text)); return err }
 	}
 	for name, c := range map[string]struct {
 		decode func() error
@@ -104,8 +104,8 @@ func TestValuesOverALimitAreRefused(t *testing.T) {
 		"a number in two spellings":      {replace(`"cell":"5"`, `"cell":"05"`), Malformed},
 		"a time beyond the calendar":     {replace(`"1772366400000"`, `"9223372036854775807"`), Malformed},
 		"a kind in capitals":             {replace(`"list"`, `"LIST"`), Malformed},
-		"not an object":                  {func() error { _, err := DecodeJob([]byte("[]")); return err }, Malformed},
-		"an empty value":                 {func() error { _, err := DecodeJob(nil); return err }, Malformed},
+		"not an object":                  {func() error { _, err := decodeJob([]byte("[]")); return err }, Malformed},
+		"an empty value":                 {func() error { _, err := decodeJob(nil); return err }, Malformed},
 		"a lease over 64 KiB":            {lease(`{"cells":"1","x":"` + strings.Repeat("y", MaxValue) + `"}`), TooLarge},
 		"a lease of 65 runs":             {lease(`{"cells":"` + many(65, "%d") + `"}`), TooManyRuns},
 		"a lease of 65 cells in a run":   {lease(`{"cells":"0:65"}`), TooManyCells},
@@ -121,7 +121,7 @@ func TestValuesOverALimitAreRefused(t *testing.T) {
 		"a result twice":                 {found(`{"results":[` + many(2, `{"nonce":"1","hash":"`+strings.Repeat("0", 64)+`"}`) + `]}`), Malformed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var refused *RefusedError
+			var refused *refusedError
 			require.ErrorAs(t, c.decode(), &refused)
 			require.Equal(t, c.want, refused.Reason, refused.Detail)
 		})
@@ -189,13 +189,13 @@ func FuzzDecodeJob(f *testing.F) {
 	f.Add([]byte(`{"kind":"list","payload":"","range":"0:18446744073709551615","target":"ff","stop":"all","cell":"1","submitted":"0"}`))
 	f.Add([]byte(`{}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		j, err := DecodeJob(value)
+		j, err := decodeJob(value)
 		if err != nil {
 			return
 		}
 		require.NoError(t, j.Validate())
 		require.LessOrEqual(t, j.Cells().Count(), uint64(MaxCells))
-		again, err := DecodeJob(EncodeJob(&j))
+		again, err := decodeJob(EncodeJob(&j))
 		require.NoError(t, err)
 		require.Equal(t, j, again)
 	})
@@ -250,13 +250,13 @@ func FuzzDecodeEnd(f *testing.F) {
 	f.Add([]byte(`{"done":"7","results":[{"nonce":"5","hash":"` + strings.Repeat("0", 64) + `","worker":"` + strings.Repeat("1", 64) + `"}]}`))
 	f.Add([]byte(`{"done":"7"}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		end, err := DecodeEnd(value)
+		end, err := decodeEnd(value)
 		if err != nil {
 			return
 		}
 		text := EncodeEnd(end)
 		require.LessOrEqual(t, len(text), MaxValue)
-		again, err := DecodeEnd(text)
+		again, err := decodeEnd(text)
 		require.NoError(t, err)
 		require.Equal(t, end, again)
 	})

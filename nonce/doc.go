@@ -8,7 +8,7 @@
 //	key                   owner      value (JSON, at most 64 KiB, unknown fields ignored, 64-bit numbers as decimal strings)
 //	work/<job>            submitter  {"kind":"sha256d","payload":"<hex>","range":"2080000000:2090000000","target":"<64 hex>",
 //	                                  "stop":"first","cell":"125000","name":"genesis","submitted":"1763823000000"}
-//	                                 deleting it cancels the job
+//	                                 deleting it ends the job, and discards its results
 //	work/<job>/lease      worker     {"cells":"12,17:20","lost":"4"}: cells being scanned, and cells held when it last died
 //	work/<job>/done/<n>   worker     {"cells":"0:12,13","results":"1"}: finished cells, which count once that many of its
 //	                                 results have arrived; the segments n = 0, 1, .. are combined

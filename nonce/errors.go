@@ -21,16 +21,16 @@ const (
 	FalseShare     Reason = "false-share"      // a share misses the share target or lies outside its segment
 )
 
-// RefusedError reports that a value was rejected, and why. Every error caused by a peer's input has this type.
-type RefusedError struct {
+// refusedError reports that a value was rejected, and why. Every error caused by a peer's input has this type.
+type refusedError struct {
 	Reason Reason
 	Detail string
 }
 
-func (e *RefusedError) Error() string { return e.Detail + " (" + string(e.Reason) + ")" }
+func (e *refusedError) Error() string { return e.Detail + " (" + string(e.Reason) + ")" }
 
 func refuse(reason Reason, format string, args ...any) error {
-	return &RefusedError{Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &refusedError{Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // UnknownKindError reports a kind that this node does not support.

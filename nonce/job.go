@@ -77,7 +77,7 @@ type Job struct {
 func (j *Job) Weight() int { return max(j.Priority, 1) }
 
 // Cells returns the partition of the job's range.
-func (j *Job) Cells() Cells { return NewCells(j.Range, j.Cell) }
+func (j *Job) Cells() Cells { return newCells(j.Range, j.Cell) }
 
 // Validate checks a complete definition, except for the parts that depend on its kind.
 func (j *Job) Validate() error {
@@ -100,7 +100,7 @@ func (j *Job) Validate() error {
 	if err := j.Range.Validate(); err != nil {
 		return err
 	}
-	if err := CheckCell(j.Range, j.Cell); err != nil {
+	if err := checkCellSize(j.Range, j.Cell); err != nil {
 		return err
 	}
 	return validateName(j.Name)
@@ -141,6 +141,8 @@ type Result struct {
 	Worker ID // the worker that found it; zero if not yet attributed
 	// Value is the JSON text that the program of an exec job reported for the nonce. It is empty in other jobs.
 	Value string
+	// Took is how long that run took, in whole milliseconds. It is 0 in other jobs, and if the worker did not report it.
+	Took time.Duration
 }
 
 // Kind is a type of work. A worker pool recovers from panics in the methods of a Kind and its Problems, and abandons a call

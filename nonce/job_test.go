@@ -20,7 +20,7 @@ func TestCellsPartitionTheRange(t *testing.T) {
 		r := Range{Start: min(start, math.MaxUint64-length)}
 		r.End = r.Start + length
 		size := max(length/rapid.Uint64Range(1, 150).Draw(t, "parts"), 1)
-		cells := NewCells(r, size)
+		cells := newCells(r, size)
 
 		next, shortest, longest := r.Start, uint64(math.MaxUint64), uint64(0)
 		for i := range cells.Count() {
@@ -31,7 +31,7 @@ func TestCellsPartitionTheRange(t *testing.T) {
 		require.Equal(t, r.End, next)
 		require.LessOrEqual(t, longest, size)
 		require.LessOrEqual(t, longest-shortest, uint64(1))
-		require.Equal(t, length, cells.Numbers(NewRangeSet(cells.run())))
+		require.Equal(t, length, cells.numbers(NewRangeSet(cells.run())))
 	})
 }
 
@@ -55,7 +55,7 @@ func TestDefaultCell(t *testing.T) {
 			size := DefaultCell(c.length, c.workers, rate)
 			r := Range{End: c.length}
 			require.NoError(t, CheckNewCell(r, size, c.workers))
-			require.Equal(t, c.cells, NewCells(r, size).Count())
+			require.Equal(t, c.cells, newCells(r, size).Count())
 		})
 	}
 	require.Equal(t, uint64(1), DefaultCell(10, 1, 0))

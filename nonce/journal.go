@@ -17,6 +17,9 @@ const (
 	MaxRoom   = 16 << 20 // largest Job.Room
 	MaxStderr = 1 << 10  // bytes of Failure.Stderr
 
+	// maxSealed is the size of Failure.Sealed: MaxStderr, with a nonce and an authenticator.
+	maxSealed = MaxStderr + 24 + 16
+
 	// MaxFailedOutput is the size of Failure.Stdout that a worker publishes. It leaves room in a page for the other texts.
 	MaxFailedOutput = 40 << 10
 
@@ -36,6 +39,7 @@ type Failure struct {
 	Cause      string // at most MaxFailureText bytes of printable text
 	ExitStatus int    // as a shell reports it; 0 if the program did not exit by itself, or if its output was invalid
 	Stderr     string // the end of standard error: at most MaxStderr bytes of UTF-8, which may include control characters
+	Sealed     string // Stderr, encrypted for the worker and the submitter; only workers before release 0.8 publish Stderr itself
 	Stdout     string // what the program printed for an item of a list; any data
 	StdoutCut  bool   // Stdout is only the beginning of that
 	Died       bool   // the worker died during the run
@@ -50,8 +54,13 @@ func WorkerDied() Failure {
 // clipped returns f within its limits.
 func (f Failure) clipped() Failure {
 	f.Cause, f.ExitStatus = failureText(f.Cause), min(max(f.ExitStatus, 0), 1<<31-1)
-	f.Stderr = strings.ToValidUTF8(f.Stderr[max(len(f.Stderr)-MaxStderr, 0):], "")
+	f.Stderr, f.Sealed = StderrTail(f.Stderr), f.Sealed[:min(len(f.Sealed), maxSealed)]
 	return f
+}
+
+// StderrTail returns the valid UTF-8 in the last MaxStderr bytes of text.
+func StderrTail(text string) string {
+	return strings.ToValidUTF8(text[max(len(text)-MaxStderr, 0):], "")
 }
 
 // Brief returns f with at most the first KiB of its standard output.
@@ -70,6 +79,16 @@ type Run struct {
 	Results []Result // of a cell of a range
 	Output  string   // of an item of a list: at most MaxItemOutput bytes
 	Failure Failure
+	Took    time.Duration // 0 if it is unknown
+}
+
+// TimedResults returns a copy of r.Results in which each has the duration of r.
+func (r Run) TimedResults() []Result {
+	results := slices.Clone(r.Results)
+	for i := range results {
+		results[i].Took = r.Took
+	}
+	return results
 }
 
 func (r Run) failed() bool { return r.Failure.Cause != "" }
@@ -80,7 +99,7 @@ func (r Run) equal(other Run) bool {
 
 // size returns what r takes of Job.Room.
 func (r Run) size() int {
-	n := runOverhead + len(r.Output) + len(r.Failure.Cause) + len(r.Failure.Stderr) + len(r.Failure.Stdout)
+	n := runOverhead + len(r.Output) + len(r.Failure.Cause) + len(r.Failure.Stderr) + len(r.Failure.Sealed) + len(r.Failure.Stdout)
 	for _, result := range r.Results {
 		n += resultOverhead + len(result.Value)
 	}
@@ -99,16 +118,18 @@ type runJSON struct {
 	Error   string       `json:"error,omitempty"`
 	Exit    decimal      `json:"exit,omitempty"`
 	Stderr  string       `json:"stderr,omitempty"`
+	Sealed  []byte       `json:"sealed,omitempty"`
 	Cut     bool         `json:"cut,omitempty"`
 	Died    bool         `json:"died,omitempty"`
 	NoRoom  bool         `json:"no_room,omitempty"`
+	Took    decimal      `json:"ms,omitempty"`
 }
 
 func writeRun(r Run) runJSON {
 	f := r.Failure
 	v := runJSON{
-		Cell: decimal(r.Cell), Output: []byte(cmp.Or(r.Output, f.Stdout)), Cut: f.StdoutCut,
-		Error: f.Cause, Exit: decimal(f.ExitStatus), Stderr: f.Stderr, Died: f.Died, NoRoom: f.NoRoom,
+		Cell: decimal(r.Cell), Output: []byte(cmp.Or(r.Output, f.Stdout)), Cut: f.StdoutCut, Took: millisOf(r.Took),
+		Error: f.Cause, Exit: decimal(f.ExitStatus), Stderr: f.Stderr, Sealed: []byte(f.Sealed), Died: f.Died, NoRoom: f.NoRoom,
 	}
 	for _, result := range r.Results {
 		v.Results = append(v.Results, writeResult(result))
@@ -118,11 +139,11 @@ func writeRun(r Run) runJSON {
 
 func readRuns(all []runJSON) (runs []Run, err error) {
 	for _, v := range all {
-		f := Failure{Cause: v.Error, ExitStatus: int(v.Exit), Stderr: v.Stderr, Died: v.Died, NoRoom: v.NoRoom}
+		f := Failure{Cause: v.Error, ExitStatus: int(v.Exit), Stderr: v.Stderr, Sealed: string(v.Sealed), Died: v.Died, NoRoom: v.NoRoom}
 		if f != f.clipped() || len(v.Output) > MaxItemOutput || v.Cell >= MaxCells {
 			return nil, refuse(Malformed, "the run of cell %d exceeds a limit, or its error is not printable", uint64(v.Cell))
 		}
-		r := Run{Cell: uint64(v.Cell), Output: string(v.Output), Failure: f}
+		r := Run{Cell: uint64(v.Cell), Output: string(v.Output), Failure: f, Took: durationOf(v.Took)}
 		if r.failed() {
 			r.Output, r.Failure.Stdout, r.Failure.StdoutCut = "", r.Output, v.Cut
 		}
@@ -171,6 +192,14 @@ type journalPage struct {
 	epoch uint64
 }
 
+// appendedPage is the page that Append has extended last. It is applied next, and decoding all its runs again would be a large part of
+// the cost of a short item.
+type appendedPage struct {
+	sum   pageSum
+	round uint64
+	runs  []Run
+}
+
 // sayJournal applies page n of a journal. Unless the page has only grown, the job's agreement must be rebuilt.
 func (b *Board) sayJournal(j *job, r *record, n int, value []byte, now time.Time) (err error) {
 	page, sum := r.journal.pages[n], sha256.Sum256(value)
@@ -180,9 +209,14 @@ func (b *Board) sayJournal(j *job, r *record, n int, value []byte, now time.Time
 	}
 	var round uint64
 	var runs []Run
-	if value != nil {
+	switch {
+	case value == nil:
+	case sum == b.appended.sum:
+		round, runs = b.appended.round, b.appended.runs
+	default:
 		round, runs, err = DecodeJournal(value)
 	}
+	b.appended = appendedPage{}
 	if page != nil && (page.round != round || len(runs) < len(page.runs) || !slices.EqualFunc(page.runs, runs[:len(page.runs)], Run.equal)) {
 		delete(r.journal.pages, n)
 		delete(r.journal.unread, n)
@@ -217,6 +251,9 @@ func (b *Board) Append(id JobID, worker ID, run Run) (k Key, value []byte, recor
 	if page := r.journal.pages[k.Segment]; page != nil {
 		if page.round == j.round && page.bytes < fullPage {
 			if value = encodeJournal(j.round, append(slices.Clip(page.runs), run)); len(value) <= MaxValue {
+				if added, err := readRuns([]runJSON{writeRun(run)}); err == nil { // as other nodes read it
+					b.appended = appendedPage{sha256.Sum256(value), j.round, slices.Concat(page.runs, added)}
+				}
 				return k, value, run
 			}
 		}
@@ -244,7 +281,7 @@ func (j *job) fit(r *record, run Run) Run {
 	switch taken := j.agreed.failureBytes; { // failures must leave room for results, and long outputs for other failures
 	case taken > room/8:
 		run.Failure = run.Failure.withStdoutUpTo(0)
-		run.Failure.Stderr = ""
+		run.Failure.Stderr, run.Failure.Sealed = "", ""
 	case taken+run.size() > room/10:
 		run.Failure = run.Failure.Brief()
 	}
@@ -274,7 +311,7 @@ func (b *Board) Obsolete(id JobID, owner ID) (keys []Key) {
 		return nil
 	}
 	r := j.workers[owner]
-	all := !j.defined || j.closed() || j.outcome.owner == j.submitter && j.outcome.ends() && j.over() == j.outcome.state
+	all := !j.defined || j.closed() || j.endIsRecorded()
 	for _, n := range slices.Sorted(maps.Keys(r.journal.pages)) {
 		if all || r.journal.pages[n].round < j.round {
 			keys = append(keys, Key{Job: id, Part: PartJournal, Segment: n})
@@ -286,4 +323,12 @@ func (b *Board) Obsolete(id JobID, owner ID) (keys []Key) {
 		}
 	}
 	return keys
+}
+
+// endIsRecorded reports whether the submitter's outcome record has the end of a defined job, with all its done cells.
+func (j *job) endIsRecorded() bool {
+	if j.outcome.owner != j.submitter || !j.outcome.ends() || j.over() != j.outcome.state {
+		return false
+	}
+	return !j.outcome.state.unfinished() || !j.outgrowsOutcome()
 }

@@ -59,7 +59,7 @@ func joinList(items []string) []byte { return []byte(strings.Join(items, "\n") +
 
 // completeList derives the range and the cells of j from its items, and binds the items to its payload.
 func completeList(j *Job) error {
-	p, err := ParseProgram(j.Payload)
+	p, err := parseProgram(j.Payload)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 package nonce
 
-// This file holds outcome records. They keep a job finished where an End cannot: if the job has failed or has too many results, or if its
-// submitter is away or gone. Any node may publish one, and the best one counts.
+// This file holds outcome records. They keep a job finished where an End cannot: if the job is unfinished or has too many results, or if
+// its submitter is away or gone. Any node may publish one, and the best one counts.
 
 import (
 	"cmp"
@@ -13,16 +13,17 @@ import (
 
 // outcomePage is one key of an outcome record.
 type outcomePage struct {
-	head   outcomeHead // of page 0
-	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list, or cells, or shares
-	runs   []Run
-	worker ID
-	input  []byte
-	cells  RangeSet
-	shares []uint64
-	sum    pageSum
-	bytes  int
-	epoch  uint64
+	head     outcomeHead // of page 0
+	found    []Result    // each of the others has results, the runs of one worker, a part of the list, cells, shares or disputes
+	runs     []Run
+	worker   ID
+	input    []byte
+	cells    RangeSet
+	shares   []uint64
+	disputed RangeSet
+	sum      pageSum
+	bytes    int
+	epoch    uint64
 }
 
 // outcome is a complete and valid outcome record. The zero value is no record.
@@ -41,6 +42,7 @@ type outcome struct {
 	items    []string
 	failures map[uint64]*cellFailures
 	noRoom   RangeSet
+	disputed RangeSet
 }
 
 // ends reports whether o is a record of the end of a job.
@@ -50,12 +52,14 @@ func (o *outcome) ends() bool { return o.state != 0 && !o.partial }
 func (o *outcome) compare(other *outcome) int {
 	stage := func(o *outcome) State { return min(o.state, Done) } // Running or not
 	return cmp.Or(cmp.Compare(o.round, other.round), cmp.Compare(len(o.definition), len(other.definition)),
-		cmp.Compare(stage(o), stage(other)), cmp.Compare(o.done, other.done), cmp.Compare(o.results, other.results))
+		cmp.Compare(stage(o), stage(other)), cmp.Compare(o.done, other.done), cmp.Compare(o.results, other.results),
+		cmp.Compare(o.disputed.Len(), other.disputed.Len()), cmp.Compare(other.state, o.state)) // Canceled before Failed
 }
 
 // Outcome returns the values of the pages with which a node can record how job id has ended. standalone includes the definition, so that
-// the record outlives the submitter; that is implied if the submitter has already gone. The result is nil if the job is unknown, running
-// or withdrawn, or if the record would exceed its limits. A running exec job has a partial record instead, unless standalone is set.
+// the record outlives the submitter; that is implied if the submitter has already gone. The result is nil if the job is unknown
+// or withdrawn, or if the record would exceed its limits. A running job is recorded as canceled if standalone is set. Otherwise a running
+// exec job has a partial record, and a running search has none.
 func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Time) [][]byte {
 	j := b.jobs[id]
 	switch {
@@ -65,26 +69,49 @@ func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Ti
 		return b.recordedAlone(j).Outcome(id, true, nil, now)
 	}
 	p, _ := b.Progress(id, workers, now)
-	h := outcomeHead{done: p.Done, results: uint64(len(p.Found)), waived: p.Proof == ProofWaived, round: p.Exec.Round, partial: p.State == Running}
-	if h.partial && (standalone || j.program() == nil || j.def.Room == 0 || p.Done == 0) { // a submitter of 0.2 needs the cells to run again
+	switch {
+	case p.State != Running:
+	case standalone:
+		p.State = Canceled
+	case j.program() == nil, p.Done == 0:
+		return nil
+	case j.def.Room == 0: // a job that was stored without room runs the cells again
 		return nil
 	}
-	if p.State == Failed {
-		for _, r := range p.Failed[:min(len(p.Failed), MaxFailedCells)] {
-			h.failed = h.failed.Union(Single(j.cells.index(r.Start)))
-		}
+	if standalone && p.State == Canceled && j.keptAsCanceled(p.Done) {
+		return nil
+	}
+	return j.look(ID{}, workers, now).outcomePages(p, standalone)
+}
+
+// outcomePages returns the record of a defined job with the progress p, or nil if it would exceed its limits.
+func (v view) outcomePages(p Progress, standalone bool) [][]byte {
+	j := v.j
+	h := outcomeHead{
+		done: p.Done, results: uint64(len(p.Found)), waived: p.Proof == ProofWaived, round: p.Exec.Round,
+		partial: p.State == Running, canceled: p.State == Canceled, split: j.split(),
+	}
+	if p.State.unfinished() {
+		h.failed = v.failed().lowest(MaxFailedCells)
 	}
 	if standalone || j.outcome.standalone() {
 		h.submitter, h.definition = j.submitter, j.definition
 	}
-	if j.program() != nil {
-		return j.look(ID{}, workers, now).programOutcome(h)
+	var pages [][]byte
+	switch {
+	case j.program() != nil:
+		pages = v.programPages(&h)
+	case !j.def.SavesProgress && !h.canceled:
+		return encodeOutcome(h, resultPages(p.Found))
+	case p.State.unfinished():
+		pages = append(resultPages(p.Found), cellPages(j.searched())...)
+	default:
+		pages = resultPages(p.Found)
 	}
-	pages := resultPages(p.Found)
-	if j.def.SavesProgress { // this record may replace a partial one
-		h.pages, h.sum = len(pages), sumOfPages(pages)
+	if h.canceled {
+		pages = append(pages, j.disguiseAsFailed(&h)...)
 	}
-	return encodeOutcome(h, pages)
+	return encodeSummed(h, pages)
 }
 
 // OutcomeStatus describes one owner's outcome record of a job.
@@ -246,6 +273,14 @@ func (j *job) checkOutcome(o *outcome) error {
 			return err
 		}
 	}
+	var cells []Range
+	for _, page := range o.body {
+		cells = append(cells, page.cells.runs...)
+	}
+	o.cells = o.cells.Union(NewRangeSet(cells...))
+	if o.canceled {
+		o.failed = RangeSet{} // see disguiseAsFailed
+	}
 	if j.program() != nil {
 		if err := j.readProgramPages(o); err != nil {
 			return err
@@ -262,12 +297,23 @@ func (j *job) checkOutcome(o *outcome) error {
 		o.state = Done
 	case o.done == total:
 		o.state = Exhausted
+	case o.canceled:
+		o.state = Canceled
 	case o.failed.Empty():
 		return refuse(Malformed, "outcome has neither failed cells nor the whole range")
 	default:
 		o.state = Failed
 	}
-	return j.holds("outcome", o.failed)
+	if err := j.holds("outcome", o.failed, o.cells, o.disputed); err != nil {
+		return err
+	}
+	switch {
+	case o.split && (o.state == Done || o.state == Exhausted):
+		o.state = Failed
+	case o.state == Failed && j.program() == nil && o.done+j.cells.numbers(o.failed) == j.def.Range.Len():
+		o.cells = NewRangeSet(j.cells.run()).Subtract(o.failed) // release 0.7 lists no done cells of a search
+	}
+	return nil
 }
 
 // accepts reports whether o may be the one record that counts. Only its submitter can end a job with shares, since the record has none.
@@ -278,6 +324,9 @@ func (j *job) accepts(o *outcome) bool {
 	if o.partial {
 		return j.program() != nil && o.round == j.round // those of a search count together; see collectSaved
 	}
+	if o.state == Canceled {
+		return o.owner == j.submitter // a submitter that was taken for gone continues its job
+	}
 	return o.state != 0 && !j.needsProof(o.owner)
 }
 
@@ -285,7 +334,7 @@ func (j *job) accepts(o *outcome) bool {
 func (b *Board) chooseOutcome(j *job, now time.Time) {
 	j.chooseRound(now)
 	j.collectSaved()
-	before := j.outcome.id
+	before, wasCanceled := j.outcome.id, j.outcome.state == Canceled
 	j.outcome = outcome{}
 	for _, w := range j.ids() {
 		if o := &j.workers[w].outcome; j.accepts(o) && (j.outcome.state == 0 || o.compare(&j.outcome) > 0) {
@@ -295,6 +344,9 @@ func (b *Board) chooseOutcome(j *job, now time.Time) {
 	switch {
 	case j.defined:
 		j.changed = j.changed || j.outcome.id != before
+		if wasCanceled && !j.outcome.ends() {
+			j.first = now // workers have as long to return to a job as to join one
+		}
 	case j.replaced() && j.ended != 0:
 		b.listReplaced(j)
 	case j.outcome.state != 0 && j.outcome.id == before && j.frozen.Keeper == j.outcome.owner:

@@ -18,6 +18,10 @@ type outcomeHead struct {
 	failed  RangeSet
 	waived  bool
 
+	canceled bool
+	split    bool // see job.split
+	outvoted []ID
+
 	// These are set in an exec job and, except round, in a search that saves its progress.
 	cells   RangeSet // that are done; those of a list or a search are in the other pages
 	round   uint64
@@ -31,22 +35,26 @@ type outcomeHead struct {
 }
 
 type outcomeJSON struct {
-	Done       decimal `json:"done"`
-	Results    decimal `json:"results"`
-	Failed     string  `json:"failed,omitempty"`
-	Cells      string  `json:"cells,omitempty"`
-	Round      decimal `json:"round,omitempty"`
-	Partial    bool    `json:"partial,omitempty"`
-	Pages      decimal `json:"pages,omitempty"`
-	Sum        string  `json:"sum,omitempty"`
-	Waived     bool    `json:"waived,omitempty"`
-	Submitter  string  `json:"submitter,omitempty"`
-	Definition []byte  `json:"definition,omitempty"`
+	Done       decimal  `json:"done"`
+	Results    decimal  `json:"results"`
+	Failed     string   `json:"failed,omitempty"`
+	Cells      string   `json:"cells,omitempty"`
+	Round      decimal  `json:"round,omitempty"`
+	Partial    bool     `json:"partial,omitempty"`
+	Pages      decimal  `json:"pages,omitempty"`
+	Sum        string   `json:"sum,omitempty"`
+	Waived     bool     `json:"waived,omitempty"`
+	Canceled   bool     `json:"canceled,omitempty"`
+	Split      bool     `json:"split,omitempty"`
+	Outvoted   []string `json:"outvoted,omitempty"`
+	Submitter  string   `json:"submitter,omitempty"`
+	Definition []byte   `json:"definition,omitempty"`
 }
 
 type outcomeRunsJSON struct {
-	Worker string    `json:"worker"`
-	Runs   []runJSON `json:"runs"`
+	Worker   string    `json:"worker"`
+	Runs     []runJSON `json:"runs"`
+	Canceled bool      `json:"canceled,omitempty"` // see disguiseAsFailed
 }
 
 type pageSum [sha256.Size]byte
@@ -61,11 +69,18 @@ func sumOfPages(pages [][]byte) pageSum {
 	return pageSum(h.Sum(nil))
 }
 
+// encodeSummed is encodeOutcome for a record that may replace another one, and so needs the sum of its pages.
+func encodeSummed(h outcomeHead, others [][]byte) [][]byte {
+	h.pages, h.sum = len(others), sumOfPages(others)
+	return encodeOutcome(h, others)
+}
+
 // encodeOutcome returns the head and the other pages of an outcome record, or nil if it exceeds the limits.
 func encodeOutcome(h outcomeHead, others [][]byte) [][]byte {
 	v := outcomeJSON{
 		Done: decimal(h.done), Results: decimal(h.results), Failed: h.failed.String(), Waived: h.waived,
 		Cells: h.cells.String(), Round: decimal(h.round), Partial: h.partial, Pages: decimal(h.pages),
+		Canceled: h.canceled, Split: h.split, Outvoted: encodeWorkers(h.outvoted),
 	}
 	if h.sum != (pageSum{}) {
 		v.Sum = hex.EncodeToString(h.sum[:])
@@ -106,11 +121,15 @@ func decodeOutcomeHead(value []byte) (h outcomeHead, err error) {
 	h = outcomeHead{
 		done: uint64(v.Done), results: uint64(v.Results), waived: v.Waived, definition: v.Definition,
 		round: uint64(v.Round), partial: v.Partial, pages: int(min(v.Pages, maxOutcomePages)),
+		canceled: v.Canceled, split: v.Split,
 	}
-	if h.cells, err = ParseRangeSet(v.Cells, MaxValue/2); err != nil {
+	if h.outvoted, err = decodeWorkers(v.Outvoted, maxOutvoted); err != nil {
 		return h, err
 	}
-	switch h.failed, err = ParseRangeSet(v.Failed, MaxFailedCells); {
+	if h.cells, err = parseRangeSet(v.Cells, MaxValue/2); err != nil {
+		return h, err
+	}
+	switch h.failed, err = parseRangeSet(v.Failed, MaxFailedCells); {
 	case err != nil:
 	case h.failed.Len() > MaxFailedCells:
 		err = refuse(TooManyCells, "%d failed cells, at most %d", h.failed.Len(), MaxFailedCells)
@@ -130,16 +149,18 @@ func decodeOutcomePage(value []byte) (page outcomePage, err error) {
 		savedPageJSON
 	}
 	switch err = decode(value, MaxValue, &v); {
-	case err != nil:
+	case err != nil, v.Canceled:
+	case v.Disputed != "":
+		page.disputed, err = parseRangeSet(v.Disputed, MaxValue/2)
 	case len(v.Input) > 0:
 		page.input = v.Input
 	case v.Cells != "":
-		page.cells, err = ParseRangeSet(v.Cells, MaxValue/2)
+		page.cells, err = parseRangeSet(v.Cells, MaxValue/2)
 	case v.Shares != "":
 		page.shares, err = decodeShares(v.Shares)
 	case len(v.Runs) == 0:
 		var e End
-		e, err = DecodeEnd(value)
+		e, err = decodeEnd(value)
 		page.found = e.Found
 	case !hexInto(page.worker[:], v.Worker):
 		err = refuse(Malformed, "worker %.80q is not 64 lowercase hex digits", v.Worker)

@@ -10,35 +10,39 @@ import (
 	"time"
 )
 
-// Retry returns the pages of the outcome record with which the submitter starts a new round of the failed exec job id. The round keeps
-// the done cells, and gives all others their full number of attempts. The result is nil if the record would exceed its limits.
-func (b *Board) Retry(id JobID, workers []Worker, now time.Time) [][]byte {
-	j := b.jobs[id]
-	v := j.look(ID{}, workers, now)
-	return v.programOutcome(outcomeHead{done: j.cells.Numbers(j.done), round: max(j.round, j.outcome.round) + 1, partial: true})
-}
-
-// programOutcome returns the pages of a record of an exec job, and completes its head h.
-func (v view) programOutcome(h outcomeHead) [][]byte {
+// programPages returns the pages of a record of an exec job, and completes its head h.
+func (v view) programPages(h *outcomeHead) [][]byte {
 	j, found := v.j, v.j.found()
 	h.results = uint64(len(found))
 	runs := make(map[ID][]Run)
 	for _, o := range v.withoutResults() {
 		if o.State == Done || o.State == Failed && !h.partial {
-			runs[o.Worker] = append(runs[o.Worker], Run{Cell: j.cells.index(o.Range.Start), Output: o.Value, Failure: o.Failure})
+			run := Run{Cell: j.cells.index(o.Range.Start), Output: o.Value, Failure: o.Failure, Took: o.Took}
+			runs[o.Worker] = append(runs[o.Worker], run)
 		}
 	}
 	pages := resultPages(found)
 	for _, w := range slices.SortedFunc(maps.Keys(runs), ID.Compare) {
 		pages = append(pages, runPages(w, runs[w])...)
 	}
-	if !j.isList() {
-		h.cells = j.done
-	} else if h.standalone() {
+	switch {
+	case j.isList() && h.standalone():
 		pages = append(pages, EncodeList(j.list())...)
+	case j.isList():
+	case len(j.done.String()) > MaxValue/4: // the head must have room for the definition
+		pages = append(pages, cellPages(j.done)...)
+	default:
+		h.cells = j.done
 	}
-	h.pages, h.sum = len(pages), sumOfPages(pages)
-	return encodeOutcome(h, pages)
+	disputed := j.disputes()
+	if h.partial {
+		disputed = disputed.intersect(j.done) // the others run again
+	}
+	for runs := range slices.Chunk(disputed.runs, cellRunsPerPage) {
+		pages = append(pages, encode(savedPageJSON{Disputed: NewRangeSet(runs...).String()}))
+	}
+	h.outvoted = j.outvotedWorkers()
+	return pages
 }
 
 // runPages returns the pages of an outcome record that hold the runs of one worker.
@@ -58,31 +62,37 @@ func runPages(w ID, runs []Run) (pages [][]byte) {
 
 // readProgramPages adds to o the runs and the items in its pages, and checks them against the defined exec job j.
 func (j *job) readProgramPages(o *outcome) error {
-	var done, failed, noRoom []Range
+	var done, failed, noRoom, disputed []Range
 	var text []byte
 	o.failures = make(map[uint64]*cellFailures)
 	for _, page := range o.body {
-		text = append(text, page.input...)
+		text, disputed = append(text, page.input...), append(disputed, page.disputed.runs...)
 		for _, run := range page.runs {
 			cell := Range{Start: run.Cell, End: run.Cell + 1}
 			switch {
 			case run.failed():
-				failed, o.failures[run.Cell] = append(failed, cell), &cellFailures{latest: run.Failure, latestBy: page.worker}
+				failed = append(failed, cell)
+				o.failures[run.Cell] = &cellFailures{latest: run.Failure, latestBy: page.worker, took: run.Took}
 				if run.Failure.NoRoom {
 					noRoom = append(noRoom, cell)
 				}
 			case j.isList():
-				done, o.outputs = append(done, cell), append(o.outputs, Result{Nonce: run.Cell, Value: run.Output, Worker: page.worker})
+				done = append(done, cell)
+				o.outputs = append(o.outputs, Result{Nonce: run.Cell, Value: run.Output, Worker: page.worker, Took: run.Took})
 			}
 		}
 	}
-	if o.noRoom = NewRangeSet(noRoom...); j.isList() {
-		o.cells, o.failed, o.items = NewRangeSet(done...), NewRangeSet(failed...), j.parseList(text)
+	o.noRoom, o.disputed = NewRangeSet(noRoom...), NewRangeSet(disputed...)
+	if j.isList() || o.canceled {
+		o.failed = NewRangeSet(failed...)
+	}
+	if j.isList() {
+		o.cells, o.items = NewRangeSet(done...), j.parseList(text)
 		if o.done != o.cells.Len() || len(o.found) > 0 {
 			return refuse(Malformed, "outcome claims %d items and has %d outputs", o.done, o.cells.Len())
 		}
 	}
-	return j.holds("outcome", o.cells)
+	return nil
 }
 
 // chooseRound sets the round of a defined job from its submitter's record. Workers have as long to join a round as to join a job.
@@ -100,9 +110,17 @@ func (j *job) chooseRound(now time.Time) {
 // an End.
 func (b *Board) NeedsOutcome(id JobID, state State) bool {
 	j := b.jobs[id]
-	if state == Failed && j.cells.Numbers(j.done) > j.outcome.done {
-		return true // the record lacks the cells of a worker that has returned
+	if !j.defined {
+		return false
 	}
-	replacesOtherRecords := j.program() != nil || !j.saved.cells.Empty() // journals, or partial records that older nodes ignore
+	if state.unfinished() && j.outgrowsOutcome() {
+		return true
+	}
+	replacesOtherRecords := j.program() != nil || !j.saved.cells.Empty() // journals, or partial records
 	return state.Over() && j.outcome.state != state && (state == Failed || replacesOtherRecords && !j.closed())
+}
+
+// outgrowsOutcome reports whether workers have reported cells or results that the outcome record lacks, as one does that returns late.
+func (j *job) outgrowsOutcome() bool {
+	return j.cells.numbers(j.searched()) > j.outcome.done || j.program() == nil && len(j.found()) > len(j.outcome.found)
 }

@@ -24,8 +24,9 @@ type savedProgress struct {
 
 // savedPageJSON is a page with one of these fields.
 type savedPageJSON struct {
-	Cells  string `json:"cells,omitempty"`
-	Shares string `json:"shares,omitempty"`
+	Cells    string `json:"cells,omitempty"`
+	Disputed string `json:"disputed,omitempty"`
+	Shares   string `json:"shares,omitempty"`
 }
 
 // PartialOutcome returns the pages of the record with which heir keeps what departed, whose keys are about to go, has contributed to a
@@ -59,15 +60,20 @@ func (b *Board) PartialOutcome(id JobID, heir, departed ID, workers []Worker, no
 	} else {
 		h.waived = j.proofKind() == ProofWaived
 	}
-	pages = resultPages(found)
-	for runs := range slices.Chunk(cells.runs, cellRunsPerPage) {
-		pages = append(pages, encode(savedPageJSON{Cells: NewRangeSet(runs...).String()}))
-	}
+	pages = append(resultPages(found), cellPages(cells)...)
 	for page := range slices.Chunk(shares, sharesPerPage) {
 		pages = append(pages, encode(savedPageJSON{Shares: encodeShares(page)}))
 	}
-	h.done, h.pages, h.sum = j.cells.Numbers(cells), len(pages), sumOfPages(pages)
-	return encodeOutcome(h, pages), true
+	h.done = j.cells.numbers(cells)
+	return encodeSummed(h, pages), true
+}
+
+// cellPages returns the pages of an outcome record that list its done cells.
+func cellPages(cells RangeSet) (pages [][]byte) {
+	for runs := range slices.Chunk(cells.runs, cellRunsPerPage) {
+		pages = append(pages, encode(savedPageJSON{Cells: NewRangeSet(runs...).String()}))
+	}
+	return pages
 }
 
 // needsProof reports whether a record of owner counts only with the shares of its cells.
@@ -90,19 +96,14 @@ func (j *job) provable(cells RangeSet, r *record) (proved RangeSet, shares []uin
 	return proved, slices.Compact(shares)
 }
 
-// checkPartialSearch adds to a partial record of a search the cells in its pages, and verifies it. Its shares must pass the tests for
-// those of a worker. The shares in known are not hashed again.
+// checkPartialSearch verifies a partial record of a search. Its shares must pass the tests for those of a worker.
+// The shares in known are not hashed again.
 func (j *job) checkPartialSearch(o *outcome, known []uint64) error {
 	if !j.def.SavesProgress {
 		return refuse(Malformed, "the job does not allow partial outcomes")
 	}
-	var runs []Range
-	for _, page := range o.body {
-		runs = append(runs, page.cells.runs...)
-	}
-	o.cells = NewRangeSet(runs...)
-	if err := j.holds("outcome", o.cells); err != nil || !j.needsProof(o.owner) {
-		return err
+	if !j.needsProof(o.owner) {
+		return nil
 	}
 	s := segment{Segment: Segment{Cells: o.cells, HasShares: true}}
 	for _, page := range o.body {

@@ -131,7 +131,7 @@ func (v view) contests(m member, self ID, cell uint64) bool {
 
 // awaitedWorkers returns the workers that hold cells, if no other cells remain.
 func (v view) awaitedWorkers() (ids []ID) {
-	if !v.j.done.Union(v.leased).Union(v.failed()).Covers(v.j.cells.run()) {
+	if !v.j.done.Union(v.leased).Union(v.failed()).covers(v.j.cells.run()) {
 		return nil
 	}
 	for _, m := range v.participants {

@@ -33,6 +33,7 @@ type agreement struct {
 	disputed map[uint64]int      // for cells with differing reports, the size of the largest group of equal ones
 	outvoted map[uint64][]ID     // for done cells, the workers that reported other results
 	results  map[uint64][]Result // of the done cells that have any; an item of a list has its output as one result
+	split    *bool               // see job.split; nil until it is needed
 
 	failures map[uint64]*cellFailures
 	latest   *cellFailures // with the latest failed run
@@ -83,6 +84,7 @@ func (j *job) agree() {
 		}
 	}
 	j.done = a.reports[need-1].Subtract(NewRangeSet(open...)).Union(j.outcome.cells)
+	a.split = nil
 	j.reported, j.hits, j.changed, j.appended = a.reports[0].Union(j.done), a.resultCount, false, false
 }
 
@@ -126,7 +128,7 @@ func (j *job) readSegments(w ID, touched map[uint64]bool) {
 	if r.changed.After(r.moved) && !done.Subtract(r.done).Empty() {
 		r.moved = r.changed
 	}
-	r.done, r.nonces, r.changed = done, j.cells.Numbers(done), time.Time{}
+	r.done, r.nonces, r.changed = done, j.cells.numbers(done), time.Time{}
 	j.agreed.reports.add(done)
 	for c, results := range j.byCell(r.verified) {
 		if done.Contains(c) {
@@ -160,7 +162,7 @@ func (j *job) readJournal(w ID, touched map[uint64]bool) {
 	}
 	clear(r.journal.unread)
 	done := NewRangeSet(slices.Collect(maps.Values(cells))...)
-	r.done, r.nonces = r.done.Union(done), r.nonces+j.cells.Numbers(done)
+	r.done, r.nonces = r.done.Union(done), r.nonces+j.cells.numbers(done)
 	j.agreed.reports.add(done)
 }
 
@@ -170,10 +172,11 @@ func (j *job) resultsOf(run Run) (results []Result, ok bool) {
 	case run.failed() || run.Cell >= j.cells.Count():
 		return nil, false
 	case j.isList():
-		return []Result{ValueResult(run.Cell, run.Output)}, true
+		run.Results = []Result{ValueResult(run.Cell, run.Output)}
+		return run.TimedResults(), true
 	}
 	invalid := func(r Result) bool { return !j.cells.At(run.Cell).Contains(r.Nonce) || checkValue(r) != nil }
-	return slices.Clone(run.Results), !slices.ContainsFunc(run.Results, invalid)
+	return run.TimedResults(), !slices.ContainsFunc(run.Results, invalid)
 }
 
 // addClaim takes ownership of results.
@@ -275,17 +278,6 @@ func reportKey(report []Result) string {
 	return string(key)
 }
 
-// ValueBytes returns the total size of the values of the results of job id. It is 0 except for exec jobs.
-func (b *Board) ValueBytes(id JobID) (n int) {
-	if j := b.jobs[id]; j != nil && j.program() != nil {
-		j.tally()
-		for _, r := range j.found() {
-			n += len(r.Value)
-		}
-	}
-	return n
-}
-
 // StoredBytes estimates the size of the keys in which the submitter of the exec job id holds its items and, once it has ended, its results.
 func (b *Board) StoredBytes(id JobID) int {
 	j := b.jobs[id]
@@ -303,4 +295,10 @@ func (b *Board) StoredBytes(id JobID) int {
 		}
 	}
 	return n / 3 * 4
+}
+
+// Lacks reports whether the defined job id is not complete, and cell is not done.
+func (b *Board) Lacks(id JobID, cell uint64) bool {
+	j := b.jobs[id]
+	return j != nil && j.defined && j.over() != Done && !j.done.Contains(cell)
 }

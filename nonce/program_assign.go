@@ -19,16 +19,21 @@ const (
 type ProgramProgress struct {
 	Program
 	Ready    int    // live workers that have the program and accept the job; 0 once the job has ended
-	Disputed int    // cells for which workers have reported different results
+	Disputed int    // cells for which workers have reported different results; 0 if Verify is 1
 	Error    string // why a run failed, preferably that of a failed cell; "" if none has
 	ErrorBy  ID     // the worker that reported Error, if any
 
 	ExitStatus  int    // of the run that Error describes; see Failure
 	Stderr      string // of that run
+	Sealed      string // of that run
 	FailedCells uint64 // all of them, of which Progress.Failed lists up to MaxFailedCells
 	Retrying    uint64 // cells that have a failed run and attempts left
 	Round       uint64 // how often the job has been retried
 	Room        int    // see Job.Room
+
+	// Split reports that the workers of an ended job formed groups that each confirmed their own results and contradicted each other.
+	// The results are then a mixture, and a retry discards them.
+	Split bool
 }
 
 // programView is the part of a view that only exec jobs have.
@@ -238,17 +243,37 @@ func (v view) describeProgram(p *Progress) {
 	j, failed := v.j, v.failed()
 	f, by := v.mainFailure(failed)
 	p.Exec = ProgramProgress{
-		Program: *j.program(), Disputed: len(j.agreed.disputed), Error: f.Cause, ErrorBy: by, ExitStatus: f.ExitStatus, Stderr: f.Stderr,
+		Program: *j.program(), Disputed: int(j.disputes().Len()), Error: f.Cause, ErrorBy: by, ExitStatus: f.ExitStatus,
+		Stderr: f.Stderr, Sealed: f.Sealed,
 		FailedCells: failed.Len(), Round: max(j.round, j.outcome.round), Room: j.def.Room,
 	}
-	p.Duplicates = j.cells.Numbers(j.agreed.reports[p.Exec.Verify])
+	p.Duplicates = j.cells.numbers(j.agreed.reports[p.Exec.Verify])
+	p.Outvoted = j.outvotedWorkers()
 	if p.State != Running {
+		p.Exec.Split = j.split()
 		return
 	}
+	p.Running = v.runsUnderWay()
 	p.Exec.Retrying = v.retrying().Len()
 	for _, m := range v.participants {
 		if r := j.workers[m.id]; r != nil && r.hasStatus {
 			p.Exec.Ready++
 		}
 	}
+}
+
+// runsUnderWay returns the cells that the participants have started, in order.
+func (v view) runsUnderWay() (runs []Output) {
+	items := v.j.list()
+	for _, m := range v.participants {
+		for c := range m.lease.Subtract(m.queued).Values() {
+			run := Output{Range: v.j.cells.At(c), State: Running, Worker: m.id}
+			if items != nil {
+				run.Item = items[c]
+			}
+			runs = append(runs, run)
+		}
+	}
+	slices.SortStableFunc(runs, func(a, b Output) int { return cmp.Compare(a.Range.Start, b.Range.Start) })
+	return runs
 }

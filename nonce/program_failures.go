@@ -11,7 +11,7 @@ import (
 // The failure policy. All are guesses.
 const (
 	DefaultAttempts = maxLosses       // as in release 0.2
-	DefaultBackoff  = 5 * time.Second // with DefaultAttempts, a cell survives an outage of 15 s
+	defaultBackoff  = 5 * time.Second // with DefaultAttempts, a cell survives an outage of 15 s
 	MaxAttempts     = 100
 	MaxBackoff      = time.Hour // of Program.Backoff, and of each pause
 
@@ -25,7 +25,7 @@ func (p Program) AttemptLimit() int { return cmp.Or(p.Attempts, DefaultAttempts)
 
 // Pause returns the time for which a cell does not run after the given number of failed runs, which is at least 1.
 func (p Program) Pause(failures int) time.Duration {
-	pause := cmp.Or(p.Backoff, DefaultBackoff)
+	pause := cmp.Or(p.Backoff, defaultBackoff)
 	for ; failures > 1; failures-- {
 		pause = min(2*pause, MaxBackoff)
 	}
@@ -40,7 +40,8 @@ type cellFailures struct {
 	workers  []ID // one for each run, up to the limit of attempts
 	latest   Failure
 	latestBy ID
-	at       time.Time // when latest arrived
+	took     time.Duration // of latest
+	at       time.Time     // when latest arrived
 }
 
 // countFailures adds the failed runs in a page of worker w's journal, beginning with the first unread one, to the agreement.
@@ -54,7 +55,7 @@ func (j *job) countFailures(w ID, page *journalPage) {
 		}
 		f := cmp.Or(a.failures[run.Cell], &cellFailures{})
 		if !page.seen[i].Before(f.at) {
-			f.latest, f.latestBy, f.at = run.Failure, w, page.seen[i]
+			f.latest, f.latestBy, f.took, f.at = run.Failure, w, run.Took, page.seen[i]
 		}
 		if n := len(f.workers); n < len(levels) {
 			levels[n], f.workers = append(levels[n], Range{Start: run.Cell, End: run.Cell + 1}), append(f.workers, w)
@@ -183,6 +184,15 @@ func (v view) whyFailed(cell uint64) (Failure, ID) {
 		}
 	}
 	return WorkerDied(), ID{}
+}
+
+// withFailure returns o with the latest failed run of cell.
+func (v view) withFailure(o Output, cell uint64) Output {
+	o.Failure, o.Worker = v.whyFailed(cell)
+	if f := cmp.Or(v.j.outcome.failures[cell], v.j.agreed.failures[cell]); f != nil {
+		o.Took = f.took
+	}
+	return o
 }
 
 // mainFailure returns the failure that Progress shows: the one that ended the job, that of the lowest failed cell, or the latest.

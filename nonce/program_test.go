@@ -15,10 +15,8 @@ const (
 )
 
 func TestExecVectors(t *testing.T) {
-	lease := Lease{Cells: Single(7), Program: ProgramLease{Timeout: 10 * time.Minute}}
-	for _, c := range []uint64{5, 2, 5} {
-		require.True(t, lease.Program.Fail(c, "the program ended with exit status 1"))
-	}
+	lease := Lease{Cells: Single(7), Program: ProgramLease{Timeout: 10 * time.Minute, Error: "the program ended with exit status 1"}}
+	lease.Program.Failures[0], lease.Program.Failures[1] = Single(2).Union(Single(5)), Single(5)
 	require.Equal(t, execLeaseVector, string(EncodeLease(lease)))
 	require.Equal(t, execFoundVector, string(EncodeFound([]Result{ValueResult(42, `{"Sum":7}`)})))
 	job := Job{Payload: Program{Name: "sum", Verify: 2, Input: "hi"}.Payload()}
@@ -60,7 +58,7 @@ func FuzzExecRecords(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if p, err := ParseProgram(data); err == nil {
+		if p, err := parseProgram(data); err == nil {
 			require.Equal(t, data, p.Payload())
 		}
 		if lease, err := DecodeLease(data); err == nil {
@@ -68,8 +66,8 @@ func FuzzExecRecords(f *testing.F) {
 			require.NoError(t, err)
 			require.Equal(t, lease, again)
 		}
-		var l ProgramLease
-		l.Fail(1, string(data))
+		l := ProgramLease{Error: failureText(string(data))}
+		l.Failures[0] = Single(1)
 		_, err := DecodeLease(EncodeLease(Lease{Program: l}))
 		require.NoError(t, err)
 	})

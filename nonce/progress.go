@@ -19,9 +19,10 @@ const (
 	Done
 	// Exhausted means that a job with Stop First has been searched completely without a result.
 	Exhausted
-	// Canceled means that the submitter withdrew the job before it ended.
+	// Canceled means that the submitter stopped the job before it ended, or has gone.
 	Canceled
 	// Failed means that the only remaining cells are ones that several workers died holding or, in an exec job, that have failed.
+	// An exec job also fails if its workers are split; see ProgramProgress.Split.
 	Failed
 )
 
@@ -80,6 +81,14 @@ type Progress struct {
 	Keeper ID
 	// WaitsFor are the workers that hold the last cells of a running job, sorted. It is empty while cells are open.
 	WaitsFor []ID
+	// Left are the nonces that a failed or canceled job with a range has not searched, in order, with adjacent ranges merged.
+	Left []Range
+	// LeftCells is the number of cells or items that a failed or canceled job has not completed.
+	LeftCells uint64
+	// Running are the runs under way in an exec job, in the order of their cells. Only Range, Item, State and Worker are set.
+	Running []Output
+	// Outvoted are up to 64 workers of a verified exec job whose report of a disputed cell did not count, sorted.
+	Outvoted []ID
 }
 
 // Proof is the evidence that the cells of a job were scanned.
@@ -127,6 +136,14 @@ func (b *Board) Job(id JobID) (def Job, submitter ID, ok bool) {
 	return j.def, j.submitter, true
 }
 
+// Submitter returns the submitter of a job, also of a withdrawn one, or the zero ID if it is unknown.
+func (b *Board) Submitter(id JobID) ID {
+	if j := b.jobs[id]; j != nil {
+		return j.submitter
+	}
+	return ID{}
+}
+
 // Problem returns the Problem of a job, or nil if it is not defined.
 func (b *Board) Problem(id JobID) Problem {
 	if j := b.jobs[id]; j != nil {
@@ -145,10 +162,11 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	case !j.defined:
 		p = j.frozen
 		p.Failed, p.Found = slices.Clone(p.Failed), slices.Clone(p.Found)
+		p.Left, p.Outvoted = slices.Clone(p.Left), slices.Clone(p.Outvoted)
 		return p, true
 	}
 	v := j.look(ID{}, workers, now)
-	done, reported := j.cells.Numbers(j.done), j.cells.Numbers(j.reported)
+	done, reported := j.cells.numbers(j.done), j.cells.numbers(j.reported)
 	p = Progress{
 		ID: id, Name: j.def.Name, Kind: j.def.Kind, Submitter: j.submitter, Range: j.def.Range, Target: j.def.Target,
 		Stop: j.def.Stop, Cell: j.def.Cell, Cells: j.cells.Count(), Submitted: j.def.Submitted,
@@ -157,7 +175,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
-		p.Leased, p.Map = j.cells.Numbers(v.leased), v.rangeMap(p.Found)
+		p.Leased, p.Map = j.cells.numbers(v.leased), v.rangeMap(p.Found)
 		p.WaitsFor = v.awaitedWorkers()
 		for _, m := range v.participants {
 			if !m.lease.Empty() {
@@ -167,6 +185,10 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 		if p.Unconfirmed = reported - done; p.Workers == 0 {
 			p.Waiting = v.waiting(workers)
 		}
+	}
+	if p.State.unfinished() {
+		p.Done = max(p.Done, j.cells.numbers(j.searched()))
+		j.describeLeft(&p)
 	}
 	failed := v.failed()
 	if v.program != nil {
@@ -179,15 +201,18 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	return p, true
 }
 
-// End returns the end record that submitter should publish for its job id. ok is false if the job is running or has failed, if the
-// workers found more than MaxEnd results or MaxValue bytes of them, or if the published record is up to date. The record is published
-// again if more finished work becomes known.
+// End returns the end record that submitter should publish for its job id. ok is false if the job is running, failed or canceled, if
+// the workers found more than MaxEnd results or MaxValue bytes of them, if they disagreed, or if the published record is up to date. The
+// record is published again if more finished work becomes known.
 func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	j := b.jobs[id]
-	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.over() == Failed || j.hits > MaxEnd || j.isList() {
+	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 {
 		return End{}, false
 	}
-	e = End{Done: max(j.cells.Numbers(j.done), j.end.Done, j.outcome.done), Found: j.found()}
+	if j.over().unfinished() || j.hits > MaxEnd || j.isList() || !j.disputes().Empty() { // only an outcome record can hold these
+		return End{}, false
+	}
+	e = End{Done: max(j.cells.numbers(j.done), j.end.Done, j.outcome.done), Found: j.found()}
 	return e, (e.Done > j.end.Done || len(e.Found) > len(j.end.Found)) && len(e.Found) <= MaxEnd && len(EncodeEnd(e)) <= MaxValue
 }
 
@@ -247,11 +272,20 @@ func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 
 // over returns the state of a defined job if no live worker can change it any more, and otherwise 0.
 func (j *job) over() State {
+	s := j.reached()
+	if (s == Done || s == Exhausted) && j.split() {
+		return Failed
+	}
+	return s
+}
+
+// reached is over without regard to disputes.
+func (j *job) reached() State {
 	j.tally()
 	switch {
 	case j.def.Stop == First && j.hits+len(j.end.Found)+len(j.saved.found) > 0:
 		return Done
-	case !j.closed() && !j.done.Covers(j.cells.run()):
+	case !j.closed() && !j.done.covers(j.cells.run()):
 		if !j.outcome.ends() {
 			return 0
 		}
@@ -272,7 +306,7 @@ func (j *job) state(v view) State {
 	if s := j.over(); s != 0 {
 		return s
 	}
-	if failed := v.failed(); !failed.Empty() && j.done.Union(failed).Covers(j.cells.run()) || v.broken(failed) {
+	if failed := v.failed(); !failed.Empty() && j.done.Union(failed).covers(j.cells.run()) || v.broken(failed) {
 		return Failed
 	}
 	return Running
@@ -280,7 +314,7 @@ func (j *job) state(v view) State {
 
 // failed returns the cells that too many workers died holding and that no worker is scanning.
 func (v view) failed() RangeSet {
-	if v.j.over() == Failed {
+	if v.j.over().unfinished() {
 		return v.j.outcome.failed.Subtract(v.j.done)
 	}
 	if v.program != nil {

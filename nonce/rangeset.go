@@ -14,8 +14,8 @@ import (
 // Range is the half-open interval [Start, End). It is empty if End <= Start. No range can contain 2^64-1.
 type Range struct{ Start, End uint64 }
 
-// ParseRange parses "A:B", where both numbers are decimal. An empty or reversed range is an error.
-func ParseRange(text string) (Range, error) {
+// parseRange parses "A:B", where both numbers are decimal. An empty or reversed range is an error.
+func parseRange(text string) (Range, error) {
 	a, b, ok := strings.Cut(text, ":")
 	if !ok {
 		return Range{}, fmt.Errorf("range %.80q has no colon: write START:END, END not included", text)
@@ -65,7 +65,7 @@ func (r Range) Len() uint64 {
 // Contains reports whether x is in r.
 func (r Range) Contains(x uint64) bool { return r.Start <= x && x < r.End }
 
-// String returns "A:B", the format that ParseRange accepts.
+// String returns "A:B", the format that parseRange accepts.
 func (r Range) String() string {
 	return strconv.FormatUint(r.Start, 10) + ":" + strconv.FormatUint(r.End, 10)
 }
@@ -101,8 +101,8 @@ func (s *RangeSet) push(r Range) {
 // Runs yields the runs of s in ascending order.
 func (s RangeSet) Runs() iter.Seq[Range] { return slices.Values(s.runs) }
 
-// Count returns the number of runs in s.
-func (s RangeSet) Count() int { return len(s.runs) }
+// count returns the number of runs in s.
+func (s RangeSet) count() int { return len(s.runs) }
 
 // Values yields the numbers of s in ascending order.
 func (s RangeSet) Values() iter.Seq[uint64] {
@@ -129,8 +129,8 @@ func (s RangeSet) Len() uint64 {
 	return n
 }
 
-// End returns the largest number of s plus one, or 0 if s is empty.
-func (s RangeSet) End() uint64 {
+// end returns the largest number of s plus one, or 0 if s is empty.
+func (s RangeSet) end() uint64 {
 	if s.Empty() {
 		return 0
 	}
@@ -143,8 +143,8 @@ func (s RangeSet) Contains(x uint64) bool {
 	return i < len(s.runs) && s.runs[i].Start <= x
 }
 
-// Covers reports whether every number of r is in s.
-func (s RangeSet) Covers(r Range) bool {
+// covers reports whether every number of r is in s.
+func (s RangeSet) covers(r Range) bool {
 	if r.Len() == 0 {
 		return true
 	}
@@ -244,9 +244,9 @@ func (s RangeSet) String() string {
 	return string(b)
 }
 
-// ParseRangeSet parses exactly the format of RangeSet.String. Runs that are out of order, adjacent or empty, and numbers with leading
+// parseRangeSet parses exactly the format of RangeSet.String. Runs that are out of order, adjacent or empty, and numbers with leading
 // zeros, are malformed. A text with more than maxRuns runs is rejected before memory is allocated for them.
-func ParseRangeSet(text string, maxRuns int) (RangeSet, error) {
+func parseRangeSet(text string, maxRuns int) (RangeSet, error) {
 	if text == "" {
 		return RangeSet{}, nil
 	}

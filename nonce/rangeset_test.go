@@ -39,8 +39,8 @@ func (m model) check(t *rapid.T, s RangeSet) {
 	}
 	require.Equal(t, uint64(len(m)), s.Len())
 	require.Equal(t, len(m) == 0, s.Empty())
-	require.Equal(t, last+1, s.End())
-	require.Equal(t, runs, s.Count(), "runs neither touch nor are empty: %v", s)
+	require.Equal(t, last+1, s.end())
+	require.Equal(t, runs, s.count(), "runs neither touch nor are empty: %v", s)
 }
 
 func TestRangeSetAgreesWithModel(t *testing.T) {
@@ -68,9 +68,9 @@ func TestRangeSetAgreesWithModel(t *testing.T) {
 		for x := r.Start; x < r.End; x++ {
 			covered = covered && ma[x]
 		}
-		require.Equal(t, covered, a.Covers(r))
+		require.Equal(t, covered, a.covers(r))
 
-		again, err := ParseRangeSet(a.String(), a.Count())
+		again, err := parseRangeSet(a.String(), a.count())
 		require.NoError(t, err)
 		require.True(t, a.Equal(again))
 	})
@@ -83,7 +83,7 @@ func TestRangeSetWorksNearMaxUint64(t *testing.T) {
 	require.False(t, whole.Contains(math.MaxUint64))
 	rest := whole.Subtract(NewRangeSet(Range{Start: 0, End: math.MaxUint64 - 1}))
 	require.Equal(t, "18446744073709551614", rest.String())
-	require.True(t, rest.Union(NewRangeSet(Range{Start: 0, End: math.MaxUint64 - 1})).Covers(Range{Start: 0, End: math.MaxUint64}))
+	require.True(t, rest.Union(NewRangeSet(Range{Start: 0, End: math.MaxUint64 - 1})).covers(Range{Start: 0, End: math.MaxUint64}))
 }
 
 func TestRangeSetAcceptsOnlyCanonicalText(t *testing.T) {
@@ -106,21 +106,21 @@ func TestRangeSetAcceptsOnlyCanonicalText(t *testing.T) {
 		"three bounds":          "1:3:5",
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := ParseRangeSet(text, 10)
-			var refused *RefusedError
+			_, err := parseRangeSet(text, 10)
+			var refused *refusedError
 			require.ErrorAs(t, err, &refused)
 			require.Equal(t, Malformed, refused.Reason)
 		})
 	}
-	_, err := ParseRangeSet("0,2,4", 2)
+	_, err := parseRangeSet("0,2,4", 2)
 	require.EqualError(t, err, "3 runs, at most 2 (too-many-runs)")
 }
 
 func TestParseRangeNamesTheMistake(t *testing.T) {
-	r, err := ParseRange("2080000000:2090000000")
+	r, err := parseRange("2080000000:2090000000")
 	require.NoError(t, err)
 	require.Equal(t, Range{Start: 2080000000, End: 2090000000}, r)
-	r, err = ParseRange("0:18446744073709551615")
+	r, err = parseRange("0:18446744073709551615")
 	require.NoError(t, err)
 	require.Equal(t, uint64(math.MaxUint64), r.Len())
 	for text, want := range map[string]string{
@@ -134,7 +134,7 @@ func TestParseRangeNamesTheMistake(t *testing.T) {
 		"1:2:3":                  `range "1:2:3": "2:3" is not a whole number`,
 		"0:18446744073709551616": `range "0:18446744073709551616": 18446744073709551616 is above 18446744073709551615 (2^64-1)`,
 	} {
-		_, err := ParseRange(text)
+		_, err := parseRange(text)
 		require.EqualError(t, err, want)
 	}
 }
@@ -144,10 +144,10 @@ func FuzzParseRangeSet(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		s, err := ParseRangeSet(text, 100)
+		s, err := parseRangeSet(text, 100)
 		if err == nil {
 			require.Equal(t, text, s.String(), "one text for one set")
-			require.LessOrEqual(t, s.Count(), 100)
+			require.LessOrEqual(t, s.count(), 100)
 		}
 	})
 }
@@ -157,12 +157,12 @@ func FuzzParseRange(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		r, err := ParseRange(text)
+		r, err := parseRange(text)
 		if err != nil {
 			return
 		}
 		require.Positive(t, r.Len())
-		again, err := ParseRange(r.String())
+		again, err := parseRange(r.String())
 		require.NoError(t, err)
 		require.Equal(t, r, again)
 	})

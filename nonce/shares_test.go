@@ -213,7 +213,7 @@ func TestIndexIsTheCellOfANonce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		start := rapid.Uint64Max(math.MaxUint64-1).Draw(t, "start")
 		r := Range{Start: start, End: rapid.Uint64Min(start+1).Draw(t, "end")}
-		c, n := NewCells(r, rapid.Uint64Min(1).Draw(t, "size")), rapid.Uint64Range(r.Start, r.End-1).Draw(t, "nonce")
+		c, n := newCells(r, rapid.Uint64Min(1).Draw(t, "size")), rapid.Uint64Range(r.Start, r.End-1).Draw(t, "nonce")
 		require.True(t, c.At(c.index(n)).Contains(n))
 	})
 }
@@ -250,11 +250,11 @@ func FuzzDecodeStatusAndWaiver(f *testing.F) {
 	f.Add(EncodeWaiver([]ID{id(1)}))
 	f.Add([]byte(`{"declined":"\u001b[2J","workers":["zz"]}`))
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if s, err := DecodeStatus(value); err == nil {
+		if s, err := decodeStatus(value); err == nil {
 			require.Regexp(t, `^[a-z0-9-]{0,32}$`, string(s.Declined))
 		}
-		if workers, err := DecodeWaiver(value); err == nil {
-			again, err := DecodeWaiver(EncodeWaiver(workers))
+		if workers, err := decodeWaiver(value); err == nil {
+			again, err := decodeWaiver(EncodeWaiver(workers))
 			require.NoError(t, err)
 			require.Equal(t, workers, again)
 		}

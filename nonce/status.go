@@ -47,8 +47,8 @@ type statusJSON struct {
 // EncodeStatus encodes s.
 func EncodeStatus(s Status) []byte { return encode(statusJSON(s)) }
 
-// DecodeStatus decodes a status.
-func DecodeStatus(value []byte) (Status, error) {
+// decodeStatus decodes a status.
+func decodeStatus(value []byte) (Status, error) {
 	var v statusJSON
 	if err := decode(value, MaxSegment, &v); err != nil {
 		return Status{}, err
@@ -62,7 +62,7 @@ func DecodeStatus(value []byte) (Status, error) {
 func (b *Board) sayStatus(r *record, value []byte) (err error) {
 	r.hasStatus, r.status, r.statusEpoch = false, Status{}, b.epoch
 	if value != nil {
-		r.status, err = DecodeStatus(value)
+		r.status, err = decodeStatus(value)
 		r.hasStatus = err == nil
 	}
 	return err
@@ -107,7 +107,7 @@ func (v view) waiting(workers []Worker) Waiting {
 			byCause[cause] = append(byCause[cause], w.ID)
 		}
 	}
-	allReported := v.program == nil && j.reported.Covers(j.cells.run())
+	allReported := v.program == nil && j.reported.covers(j.cells.run())
 	switch {
 	case len(workers) == 0:
 		return Waiting{Cause: NoWorkers}

@@ -13,25 +13,31 @@ type waiverJSON struct {
 }
 
 // EncodeWaiver encodes a submitter's list of at most MaxWaived workers whose cells count without shares.
-func EncodeWaiver(workers []ID) []byte {
-	v := waiverJSON{Workers: make([]string, len(workers))}
+func EncodeWaiver(workers []ID) []byte { return encode(waiverJSON{Workers: encodeWorkers(workers)}) }
+
+func encodeWorkers(workers []ID) []string {
+	texts := make([]string, len(workers))
 	for i, w := range workers {
-		v.Workers[i] = hex.EncodeToString(w[:])
+		texts[i] = hex.EncodeToString(w[:])
 	}
-	return encode(v)
+	return texts
 }
 
-// DecodeWaiver decodes a waiver.
-func DecodeWaiver(value []byte) ([]ID, error) {
+// decodeWaiver decodes a waiver.
+func decodeWaiver(value []byte) ([]ID, error) {
 	var v waiverJSON
 	if err := decode(value, MaxValue, &v); err != nil {
 		return nil, err
 	}
-	if len(v.Workers) > MaxWaived {
-		return nil, refuse(TooLarge, "waiver has %d workers, at most %d", len(v.Workers), MaxWaived)
+	return decodeWorkers(v.Workers, MaxWaived)
+}
+
+func decodeWorkers(texts []string, most int) ([]ID, error) {
+	if len(texts) > most {
+		return nil, refuse(TooLarge, "%d workers, at most %d", len(texts), most)
 	}
-	workers := make([]ID, len(v.Workers))
-	for i, text := range v.Workers {
+	workers := make([]ID, len(texts))
+	for i, text := range texts {
 		if !hexInto(workers[i][:], text) {
 			return nil, refuse(Malformed, "worker %.80q is not 64 lowercase hex digits", text)
 		}
@@ -42,7 +48,7 @@ func DecodeWaiver(value []byte) ([]ID, error) {
 func (b *Board) sayWaiver(r *record, value []byte) (err error) {
 	r.waiver, r.waiverEpoch = nil, b.epoch
 	if value != nil {
-		r.waiver, err = DecodeWaiver(value)
+		r.waiver, err = decodeWaiver(value)
 	}
 	return err
 }

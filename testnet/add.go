@@ -1,6 +1,6 @@
 package testnet
 
-// This file adds a node to a running testnet.
+// This file adds nodes to a testnet.
 
 import (
 	"context"
@@ -17,10 +17,15 @@ import (
 // node fails to start, it stays in the testnet with its log.
 func Add(ctx context.Context, o Options) (added Node, err error) {
 	err = o.withPlan(ctx, func(l layout, p plan) error {
-		if len(p.Nodes) >= MaxNodes {
-			return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("a testnet has at most %d nodes", MaxNodes), "")
+		if len(p.Nodes) >= maxNodes {
+			return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("a testnet has at most %d nodes", maxNodes), "")
 		}
-		if err := l.grow(ctx, &p); err != nil {
+		first := p.Nodes[0]
+		l.browsers = first.WebSocketPort != 0
+		if side := p.Faults.groupOf(first.Name); side >= 0 {
+			p.Faults.Partition[side] = append(p.Faults.Partition[side], nameOf(len(p.Nodes)))
+		}
+		if p, err = l.extend(ctx, p, len(p.Nodes)+1); err != nil {
 			return err
 		}
 		time.Sleep(faultnet.Refresh)
@@ -30,37 +35,35 @@ func Add(ctx context.Context, o Options) (added Node, err error) {
 	return added, err
 }
 
-// grow adds a node to p, saves p, and prepares the node's home.
-func (l layout) grow(ctx context.Context, p *plan) error {
+// nameOf returns the name of the node at index i of a plan.
+func nameOf(i int) string { return fmt.Sprintf("n%d", i+1) }
+
+// extend returns p with n nodes that all have ports, saves it, and prepares the homes. New nodes get the settings of n1.
+func (l layout) extend(ctx context.Context, p plan, n int) (plan, error) {
 	release, err := lock(ctx, l.portsLock(), "is looking for free ports")
 	if err != nil {
-		return err
+		return plan{}, err
 	}
 	defer release()
-	taken, err := l.takenPorts()
-	if err != nil {
-		return err
+	old := len(p.Nodes)
+	for i := old; i < n; i++ {
+		p.Nodes = append(p.Nodes, planned{Name: nameOf(i), Coordinates: old > 0 && p.Nodes[0].Coordinates})
 	}
-	for _, n := range p.Nodes {
-		taken[n.Port], taken[n.WebSocketPort] = true, true
+	if err := l.assignPorts(p.Nodes); err != nil {
+		return plan{}, err
 	}
-	ports, err := l.freePorts(2, taken)
-	if err != nil {
-		return err
+	if err := l.save(p); err != nil {
+		return plan{}, err
 	}
-	first := p.Nodes[0]
-	n := planned{Name: fmt.Sprintf("n%d", len(p.Nodes)+1), Port: ports[0], Coordinates: first.Coordinates}
-	if first.WebSocketPort != 0 {
-		n.WebSocketPort = ports[1]
+	if err := l.writeRules(p); err != nil {
+		return plan{}, err
 	}
-	p.Nodes = append(p.Nodes, n)
-	if side := p.Faults.groupOf(first.Name); side >= 0 {
-		p.Faults.Partition[side] = append(p.Faults.Partition[side], n.Name)
+	for _, added := range p.Nodes[old:] {
+		if err := copyConfig(l.home(p.Nodes[0].Name), l.home(added.Name)); err != nil {
+			return plan{}, err
+		}
 	}
-	if err := errors.Join(l.save(*p), l.writeRules(*p)); err != nil {
-		return err
-	}
-	return copyConfig(l.home(first.Name), l.home(n.Name))
+	return p, nil
 }
 
 // copyConfig copies config.toml from one home to another, if there is one.

@@ -11,14 +11,14 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // launch starts the node of a host with only the given flags, and returns when its API answers.
 func (n *faultNet) launch(t *testing.T, host int, profile string, flags ...string) {
 	t.Helper()
 	pn := &n.plan.Nodes[host]
-	onHost := func(cmd *exec.Cmd) error { return n.lab.Start(host, cmd) }
+	onHost := openNodeOn(n.lab, host)
 	_, err := n.l.spawnBy(onHost, *pn, nil, append(flags, "--profile", profile)...)
 	require.NoError(t, err)
 	require.NoError(t, n.l.save(n.plan))
@@ -106,7 +106,7 @@ func TestJoinToACloudMachineExplainsItself(t *testing.T) {
 	n.launch(t, 0, node.ProfileLAN, "--invite", token, "--bootstrap", outside)
 	n.prints("n1", "n3", "members")
 	c, exit := n.check(t, "n1")
-	require.Equal(t, node.CodeUnadvertisedAddress, c.Cause)
+	require.Equal(t, "unadvertised-address", c.Cause)
 	require.Contains(t, c.ToDo, "--announce-add "+outside)
 	require.Zero(t, exit)
 }

@@ -21,7 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // Symmetric NATs prevent hole punching, so every connection uses a relay. There are more members than a node has neighbours.

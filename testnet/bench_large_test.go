@@ -95,13 +95,13 @@ func exportOfKeys(t testing.TB, network string, keys int) []byte {
 	require.NoError(t, err)
 	state.Install(pending)
 	owner := api.ExportedOwner{
-		Schema: api.UpdateSchema, Network: network, Topic: "main", Owner: replica.PeerOf(self.ID).String(), Generation: 1, Version: 1,
+		Schema: "p2pnode.update/v1", Network: network, Topic: "main", Owner: replica.PeerOf(self.ID).String(), Generation: 1, Version: 1,
 	}
 	for _, u := range state.Updates(wire.Want{Owner: self.ID}, wire.MaxFrame) {
 		owner.Updates = append(owner.Updates, wire.MarshalUpdate(&u))
 	}
 	var out bytes.Buffer
-	for _, line := range []any{api.ExportHead{Schema: api.ExportSchema, Network: network}, owner, api.ExportEnd{Schema: api.ExportEndSchema, Owners: 1}} {
+	for _, line := range []any{api.ExportHead{Schema: "p2pnode.export/v1", Network: network}, owner, api.ExportEnd{Schema: "p2pnode.export-end/v1", Owners: 1}} {
 		require.NoError(t, json.NewEncoder(&out).Encode(line))
 	}
 	return out.Bytes()

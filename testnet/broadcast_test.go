@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // consumeEvents runs broadcast watch as a stored consumer until it has printed count events, and returns their payloads.
@@ -44,20 +43,18 @@ func TestAConversationReachesANodeThatWasDown(t *testing.T) {
 // The author and the subscriber never run at the same time while the event exists, so only the released node can pass it on.
 func TestCompatReleasedNodePassesEventsOn(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		current := currentBinary(t)
-		n := upMixed(t, testbin.Release(t, version), current, current)
-		_, err := Kill(t.Context(), n.o, "n3")
-		require.NoError(t, err)
-		n.cli("n2", "broadcast", "send", "deploy", "v1")
-		n.poll(n.within(soon), "the released node to store the event", func() (any, bool) {
-			keys, err := n.client("n1").List(n.within(soon), api.ListOptions{Prefix: "~/.p2pnode/ev/"})
-			return err, len(keys) == 1
-		})
-		_, err = Kill(t.Context(), n.o, "n2")
-		require.NoError(t, err)
-		_, err = Restart(t.Context(), n.o, "n3")
-		require.NoError(t, err)
-		require.Equal(t, []string{"v1"}, n.consumeEvents("n3", 1))
+	current := currentBinary(t)
+	n := upMixed(t, latestBinary(t), current, current)
+	_, err := Kill(t.Context(), n.o, "n3")
+	require.NoError(t, err)
+	n.cli("n2", "broadcast", "send", "deploy", "v1")
+	n.poll(n.within(soon), "the released node to store the event", func() (any, bool) {
+		keys, err := n.client("n1").List(n.within(soon), api.ListOptions{Prefix: "~/.p2pnode/ev/"})
+		return err, len(keys) == 1
 	})
+	_, err = Kill(t.Context(), n.o, "n2")
+	require.NoError(t, err)
+	_, err = Restart(t.Context(), n.o, "n3")
+	require.NoError(t, err)
+	require.Equal(t, []string{"v1"}, n.consumeEvents("n3", 1))
 }

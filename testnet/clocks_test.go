@@ -24,9 +24,9 @@ const clocksEnv = "P2PNODE_TEST_CLOCKS"
 
 const year = 365 * 24 * time.Hour
 
-// wrongClocks builds a p2pnode whose wall clock is offset by the number of seconds in the file "clock" in its working
+// wrongClocks builds from checkout a p2pnode whose wall clock is offset by the seconds in the file "clock" in its working
 // directory. Timers and durations use the monotonic clock, which is unaffected, as when a machine's clock is set.
-func wrongClocks(t *testing.T) (binary string) {
+func wrongClocks(t *testing.T, checkout string) (binary string) {
 	t.Helper()
 	dir := t.TempDir()
 	root, err := exec.Command("go", "env", "GOROOT").Output()
@@ -49,7 +49,7 @@ func wrongClocks(t *testing.T) (binary string) {
 	}})
 	require.NoError(t, err)
 	binary = filepath.Join(dir, "p2pnode")
-	out, err := exec.Command("go", "build", "-overlay", write("overlay.json", overlay), "-o", binary, "../cmd/p2pnode").CombinedOutput()
+	out, err := exec.Command("go", "-C", checkout, "build", "-overlay", write("overlay.json", overlay), "-o", binary, "./cmd/p2pnode").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return binary
 }
@@ -143,7 +143,7 @@ func TestWrongClocks(t *testing.T) {
 	if os.Getenv(clocksEnv) == "" {
 		t.Skipf("compiles all of p2pnode with another package time, which takes minutes: %s=1 go test -v -run '^%s$' ./testnet", clocksEnv, t.Name())
 	}
-	binary := wrongClocks(t)
+	binary := wrongClocks(t, "..")
 
 	t.Run("two nodes that are two hours apart", func(t *testing.T) {
 		for _, ahead := range [][]time.Duration{{-time.Hour, time.Hour}, {time.Hour, -time.Hour}} {
@@ -209,7 +209,7 @@ func (n clockNet) seen(name, member string, want time.Duration) {
 		return s, err == nil && slices.ContainsFunc(s.Counters, func(c api.Metric) bool {
 			return c.Name == "p2pnode_member_clock_offset_seconds" && c.Labels["member"] == m.ID && near(c.Value)
 		}) && slices.ContainsFunc(s.Problems, func(p api.Problem) bool {
-			return p.Code == node.CodeClockSkew && strings.Contains(p.Detail, member)
+			return p.Code == "clock-skew" && strings.Contains(p.Detail, member)
 		})
 	})
 }

@@ -109,3 +109,40 @@ func TestCompatFixtureOfLinkServesANewReader(t *testing.T) {
 	n.start(t, linkReader, nil)
 	n.sees(n.within(soon), "n3", "tea", "3")
 }
+
+// linkRecordFixtures covers the link record, which release 0.7 began to store. Node n1 is an open network. Node n2 has a link to it
+// in its config.toml, and wrote app/offline before it had ever reached n1. Only the record shows that its store is for that network.
+var linkRecordFixtures = filepath.Join(fixtureDir("0.7"), "linked")
+
+func TestMakeFixturesOfLinkRecord(t *testing.T) {
+	if *updateFixtures != "0.7" {
+		t.Skip("run it with -update-fixtures 0.7")
+	}
+	n := newFaultNet(t, newLab(t, 2))
+	n.testNet = n.using(testbin.Release(t, "0.7"))
+	n.start(t, 0, nil)
+	n.set("n1", "app/tea", "3")
+	link := strings.TrimSpace(n.cli("n1", "link", "main"))
+	n.terminate("n1")
+	n.settings(t, 1, fmt.Sprintf("[network]\nlink = %q\n", link))
+	n.spawn(t, 1, nil) // it is not ready until it has reached a member
+	n.poll(n.within(soon), "the write", func() (any, bool) {
+		_, err := runIn("", n.l.binary, "--home", n.l.home("n2"), "state", "set", "app/offline", "kept")
+		return err, err == nil
+	})
+	n.terminate("n2")
+	n.pack(linkRecordFixtures, "n1", "n2")
+}
+
+func TestCompatFixtureOfLinkRecordKeepsAnOfflineWrite(t *testing.T) {
+	t.Parallel()
+	n := newFaultNet(t, newLab(t, 2))
+	for _, name := range []string{"n1", "n2"} {
+		unpack(t, linkRecordFixtures, name, n.l.home(name))
+	}
+	require.Contains(t, string(localRecord(t, n.l.home("n2"), "link")), fixtureID(t, n.l.home("n1")).String())
+	n.start(t, 0, nil)
+	n.start(t, 1, nil)
+	n.sees(n.within(soon), "n1", "app/offline", "kept")
+	n.sees(n.within(soon), "n2", "app/tea", "3")
+}

@@ -142,7 +142,7 @@ func TestCompatFixtureInviteParses(t *testing.T) {
 func TestCompatInvitesWorkAcrossAnUpgrade(t *testing.T) {
 	t.Parallel()
 	n, p := planNet(t, 4)
-	old := n.using(testbin.Release(t, testbin.Runnable("0.3")[0]))
+	old := n.using(latestBinary(t))
 	old.startWithFlags(p.Nodes[0], "--private")
 	token := strings.TrimSpace(old.cli("n1", "access", "invite", "--uses", "2"))
 	n.startWithFlags(p.Nodes[1], "--invite", token)

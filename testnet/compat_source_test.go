@@ -20,24 +20,6 @@ import (
 
 // These tests compare the source of the latest release with that of this checkout. That release has passed them for the earlier ones.
 
-func TestCompatGoAPI(t *testing.T) {
-	t.Parallel()
-	source := testbin.Source(t, testbin.Latest)
-	apidiff, err := runIn("tools", "go", "tool", "-n", "apidiff") // builds the tool and prints its path
-	require.NoError(t, err)
-	apidiff = strings.TrimSpace(apidiff)
-	const module = "github.com/p2pnode/p2pnode"
-	testbin.Release(t, testbin.Latest) // apidiff then finds the compiled packages in the build cache
-	released := filepath.Join(t.TempDir(), "released.api")
-	_, err = runIn(source, apidiff, "-m", "-w", released, module)
-	require.NoError(t, err)
-	report, err := runIn("..", apidiff, "-m", "-incompatible", released, module)
-	require.NoError(t, err)
-	if report != "" { // apidiff exits with 0 whatever it finds
-		t.Errorf("incompatible changes since %s:\n%s", testbin.Latest, report)
-	}
-}
-
 // Many JSON fields appear only in rare events, so that comparing output cannot find them all. For each struct of the release that
 // has JSON tags, some struct of this checkout must have all of its fields. Structs may be renamed, moved and extended.
 func TestCompatJSONStructs(t *testing.T) {

@@ -4,16 +4,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// The nodes that release 0.6 starts do not lock their pid files.
-func TestCompatTestnetOfAnOlderRelease(t *testing.T) {
+func TestCompatTestnetOfTheLatestRelease(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	old := func(args ...string) {
-		cmd := command(t.Context(), testbin.Release(t, "0.6"), append([]string{"testnet"}, args...)...)
+		cmd := command(t.Context(), latestBinary(t), append([]string{"testnet"}, args...)...)
 		cmd.Env = environment("P2PNODE_TESTNET_DIR=" + o.Dir)
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, string(out))
@@ -26,7 +23,14 @@ func TestCompatTestnetOfAnOlderRelease(t *testing.T) {
 	killed, err := Kill(t.Context(), o, "n3")
 	require.NoError(t, err)
 	require.Equal(t, StateKilled, killed.State)
-	old("pause", "n2")
+	old("kill", "n1")
+	old("kill", "n2")
+	r, err = Up(t.Context(), o, 3)
+	require.NoError(t, err)
+	require.Equal(t, killed.ID, r.Nodes[2].ID)
+	old("kill", "n3")
+	old("restart", "n1")
+	old("pause", "n1")
 	stopped, _, err := Down(t.Context(), o)
 	require.NoError(t, err)
 	require.Equal(t, 2, stopped)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // Released voters are upgraded in turn, two of them onto new disks. Restart waits only until a node is ready.
@@ -18,7 +17,7 @@ func TestCompatVotersAreReadyOnlyWhenTheyVote(t *testing.T) {
 	t.Parallel()
 	o := real(t)
 	current := o.Binary
-	o.Binary, o.Voters = testbin.Release(t, oldestWithVoters()), len(founders)
+	o.Binary, o.Voters = latestBinary(t), len(founders)
 	n := voterNet{upWith(t, o, len(founders)).using(current), map[string]*api.Client{}}
 	for _, name := range founders {
 		n.clients[name] = n.client(name)

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // These tests run the examples in docs/containers with podman on a lab host. They emulate the orchestrator, and run the
@@ -131,7 +131,7 @@ func newEngine(t *testing.T, hosts int) *engine {
 	t.Cleanup(func() {
 		for _, name := range strings.Fields(e.run("podman", "ps", "--all", "--format", "{{.Names}}")) {
 			if t.Failed() {
-				t.Logf("%s: %s", name, e.run("podman", "logs", name))
+				t.Logf("%s: %s", name, e.run("sh", "-c", `podman logs "$0" 2>&1`, name))
 			}
 		}
 		e.run("podman", "rm", "--all", "--force", "--time", "0")

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -99,7 +98,7 @@ func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
 				status, err := s.client.Status(t.Context())
 				require.NoError(t, err)
 				require.Len(t, status.Problems, 1)
-				require.Equal(t, node.CodeStoreCorrupt, status.Problems[0].Code)
+				require.Equal(t, "store-corrupt", status.Problems[0].Code)
 				require.Contains(t, status.Problems[0].Detail, aside[0])
 			}
 			s.export() // verifies every line

@@ -17,6 +17,9 @@ die() {
 	exit 1
 }
 
+if "$testnet" status --name demo >/dev/null 2>&1; then # the demo would erase it at its end
+	die "there is already a testnet named demo; erase it with '$testnet down --name demo'"
+fi
 "$testnet" up 5 --name demo
 trap '"$testnet" down --name demo' EXIT
 trap 'exit 129' HUP # some shells run the EXIT trap only on an explicit exit, not on a signal

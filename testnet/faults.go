@@ -19,8 +19,8 @@ import (
 
 // Limits of Delay and Loss. Beyond them no connection survives, which is what Partition is for.
 const (
-	MaxDelay = 10 * time.Second
-	MaxLoss  = 0.9
+	maxDelay = 10 * time.Second
+	maxLoss  = 0.9
 )
 
 // Faults are the faults that are active in a testnet.
@@ -107,16 +107,16 @@ func Partition(ctx context.Context, o Options, groups [][]string) error {
 
 // Delay delays every packet between two nodes by d, so a round trip takes twice as long. 0 ends the delay.
 func Delay(ctx context.Context, o Options, d time.Duration) error {
-	if d < 0 || d > MaxDelay {
-		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the delay must be 0 to %v, not %v", MaxDelay, d), "")
+	if d < 0 || d > maxDelay {
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the delay must be 0 to %v, not %v", maxDelay, d), "")
 	}
 	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Delay = d; return nil })
 }
 
 // Loss drops that share of the packets between nodes. 0 ends the loss.
 func Loss(ctx context.Context, o Options, share float64) error {
-	if !(share >= 0 && share <= MaxLoss) {
-		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the loss must be 0%% to %g%%, not %.4g%%", 100*MaxLoss, 100*share),
+	if !(share >= 0 && share <= maxLoss) {
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the loss must be 0%% to %g%%, not %.4g%%", 100*maxLoss, 100*share),
 			"to drop all packets, use 'p2pnode testnet partition'")
 	}
 	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Loss = share; return nil })

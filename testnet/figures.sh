@@ -5,16 +5,17 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-all=(world detection loss overload curve conditions crowded lone rates feed idle writes bandwidth growth)
+all=(world churn detection loss overload curve conditions crowded lone rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
-release=2c1f8dee # 0.6, as in compare/build.go
-ours=p2pnode${WITH_RELEASE:+,p2pnode-0.6}
+release=10e4d7d5 # 0.7, as in compare/build.go
+ours=p2pnode${WITH_RELEASE:+,p2pnode-0.7}
 status=0
 
 # compare continues after a failed measurement, which its table reports.
 compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@") || status=1; }
 
 step_world() { go test ./node -run WorldwideSpreading -count 1 -timeout 15m -v -world lone,many,large,loss,silent || status=1; }
+step_churn() { go test ./node -run WorldwideChurn -count 1 -timeout 15m -v -world-churn 5 -world-nodes 128 || status=1; }
 step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
@@ -56,9 +57,9 @@ step_idle() {
 	if [ -n "${WITH_RELEASE-}" ]; then
 		rm -rf "$programs/release" && mkdir "$programs/release"
 		git archive "$release" | tar -x -C "$programs/release"
-		go -C "$programs/release" build -o "$programs/p2pnode-0.6" ./cmd/p2pnode
+		go -C "$programs/release" build -o "$programs/p2pnode-0.7" ./cmd/p2pnode
 		# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.6" | sed 's/^p2pnode /p2pnode-0.6 /' &
+		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.7" | sed 's/^p2pnode /p2pnode-0.7 /' &
 	fi
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 var historySeed = flag.Uint64("history.seed", 1, "seed of the writes and the order of faults in TestNoAcknowledgedWriteIsLost")
@@ -225,17 +224,4 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 		})
 	}
 	h.healed()
-}
-
-// A peer of 0.1 knows no lineage. The owner protects it by fetching its copy before it sends its own.
-func TestCompatAWipedNodeTakesItsKeysBackFromAReleasedPeer(t *testing.T) {
-	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		n := upMixed(t, testbin.Release(t, version), currentBinary(t))
-		h := &history{testNet: n, rng: rand.New(rand.NewPCG(1, 0)), running: n.names(), want: map[string]string{}}
-		h.work("n2")
-		h.change("n2", "app/kept", false, true)
-		h.startAloneOn("n2", nil)
-		h.healed()
-	})
 }

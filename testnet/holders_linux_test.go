@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // upBehindNATs starts public nodes with the flags given, and nodes behind NATs, of which those in holders also have the topic app. The

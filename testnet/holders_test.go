@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // confirmedWrite writes a key on a topic with --wait all, and checks that all holders have it when the command returns.
@@ -113,18 +112,4 @@ func TestLargeNetworkServesAllFeatures(t *testing.T) {
 	n.useTopic("app", few, true)
 	n.useTopic("main", n.names(), false)
 	n.useQueriesAndLocks("n52", "app", len(few))
-}
-
-// Released nodes publish no list. n2 holds the topic without writing to it, and n1 does not hold it.
-func TestCompatConfirmationsCountOnlyReleasedHolders(t *testing.T) {
-	t.Parallel()
-	eachRelease(t, func(t *testing.T, version string) {
-		released, current := testbin.Release(t, version), currentBinary(t)
-		n := upMixed(t, released, released, current).using(current)
-		const config = `network.topics = ["main", "app"]`
-		n.using(released).restartWithConfig("n2", config)
-		n.restartWithConfig("n3", config)
-		n.confirmedWrite("n3", "app", []string{"n2", "n3"})
-		n.confirmedWrite("n3", "main", n.names())
-	})
 }

@@ -23,7 +23,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // hostileEnv sets the duration of the attack in TestHostilePeersHarmNobody, which is skipped without it:

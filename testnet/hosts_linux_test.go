@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // configureHost runs a command on a host of the lab, with script as its input.
@@ -78,7 +78,7 @@ func TestNodesAvoidAndReportPathThatDropsLargePackets(t *testing.T) {
 	n.agree(n.within(soon))
 	check, err := n.client("n1").Netcheck(n.within(soon), "")
 	require.NoError(t, err)
-	require.NotEqual(t, node.CodePathMTU, check.Cause)
+	require.NotEqual(t, "path-mtu", check.Cause)
 
 	for i := range hosts.Hosts() {
 		configureHost(t, hosts, i, "table ip mtu {\nchain in { type filter hook input priority 0; ip length > 1420 drop; }\n}\n", "nft", "-f", "-")
@@ -88,6 +88,6 @@ func TestNodesAvoidAndReportPathThatDropsLargePackets(t *testing.T) {
 	n.sees(n.within(soon), "n2", "large", value)
 	check, err = n.client("n1").Netcheck(n.within(soon), "")
 	require.NoError(t, err)
-	require.Equal(t, node.CodePathMTU, check.Cause)
+	require.Equal(t, "path-mtu", check.Cause)
 	require.Contains(t, check.Causes[0].Detail, "172.31.5.12 has an MTU of about 1420 bytes")
 }

@@ -3,14 +3,13 @@
 # one token are live members.
 # Usage: testnet/invites.sh P2PNODE [COUNT]
 set -euo pipefail
-program=${1:?usage: $0 P2PNODE [COUNT]} count=${2:-50} dir=$(mktemp -d) pids=()
-trap 'kill "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
+program=${1:?usage: $0 P2PNODE [COUNT]} count=${2:-50} dir=$(mktemp -d)
+trap 'jobs -pr | xargs kill 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
 TIMEFORMAT='%2R s'
 
 on() { "$program" --home "$dir/$1" --quiet "${@:2}"; }
 start() {
 	"$program" --home "$dir/$1" run --profile local --name "$1" "${@:2}" >"$dir/$1.log" 2>&1 &
-	pids+=($!)
 }
 
 start authority --private

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // kubo is a DHT server, and a relay with its default limits, on a public host of a lab. A lab has no way out, and all of
@@ -142,9 +142,9 @@ func TestInviteCarriesAStaticRelayThatRestarts(t *testing.T) {
 	n.cli(first, "health")
 
 	k.kill()
-	n.warns(first, node.CodeRelayUnusable)
+	n.warns(first, "relay-unusable")
 	c, _ := n.check(t, first)
-	require.Equal(t, node.CodeRelayUnusable, c.Cause)
+	require.Equal(t, "relay-unusable", c.Cause)
 	token := strings.TrimSpace(n.cli(first, "access", "invite"))
 
 	k.start()

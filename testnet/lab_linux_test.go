@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // labPort is the port of profiles lan and wan, the same on all hosts.
@@ -54,6 +54,15 @@ func upLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNet {
 	n := startLab(t, hosts, flags)
 	n.agree(n.within(2 * time.Minute))
 	return n
+}
+
+// openNodeOn returns a function that starts a node on a host. The hosts have public addresses, so the node accepts anyone, unless
+// it has the flag --open=false.
+func openNodeOn(hosts *lab.Lab, host int) func(*exec.Cmd) error {
+	return func(cmd *exec.Cmd) error {
+		cmd.Env = append(cmd.Environ(), "P2PNODE_NETWORK_OPEN=true")
+		return hosts.Start(host, cmd)
+	}
 }
 
 // planLab prepares a node for each host.
@@ -120,7 +129,7 @@ func (n labNet) spawn(p plan, i int) (*child, error) {
 	if i > 0 {
 		bootstrap = n.addrs(p, 0)
 	}
-	return n.l.spawnBy(func(cmd *exec.Cmd) error { return n.lab.Start(i, cmd) }, p.Nodes[i], bootstrap, n.flags(i)...)
+	return n.l.spawnBy(openNodeOn(n.lab, i), p.Nodes[i], bootstrap, n.flags(i)...)
 }
 
 // addrs returns the QUIC and TCP addresses of node i.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/robustio"
@@ -21,7 +22,8 @@ type layout struct {
 	dir    string // directory of this testnet
 	binary string
 
-	browsers bool // new nodes get a WebSocket port
+	defaultRoot bool // the user has not chosen root
+	browsers    bool // nodes get a WebSocket port
 }
 
 var (
@@ -49,7 +51,7 @@ func (o Options) layout() (layout, error) {
 			return layout{}, node.NewError(node.CodeBadUsage, err, "no home directory to keep a testnet in",
 				"set P2PNODE_TESTNET_DIR")
 		}
-		l.root = filepath.Join(home, ".p2pnode-testnet")
+		l.root, l.defaultRoot = filepath.Join(home, ".p2pnode-testnet"), true
 	}
 	if l.root, err = filepath.Abs(l.root); err != nil {
 		return layout{}, err
@@ -66,13 +68,13 @@ func (o Options) layout() (layout, error) {
 
 func (l layout) network() string      { return "testnet-" + l.name }
 func (l layout) lockFile() string     { return l.dir + ".lock" }
-func (l layout) portsLock() string    { return filepath.Join(l.root, "ports.lock") }
+func (l layout) portsLock() string    { return filepath.Join(l.root, "free_ports.lock") }
 func (l layout) file() string         { return filepath.Join(l.dir, "testnet.json") }
 func (l layout) home(n string) string { return filepath.Join(l.dir, n) }
 func (l layout) log(n string) string  { return filepath.Join(l.dir, n, "log") }
 func (l layout) exists() bool         { _, err := os.Stat(l.dir); return err == nil }
 
-// checkOwn returns an error if the testnet's directory contains anything that does not belong to a testnet. Up and Down remove the whole
+// checkOwn returns an error if the testnet's directory contains anything that does not belong to a testnet. Down removes the whole
 // directory, and P2PNODE_TESTNET_DIR may point anywhere. Node homes count as the testnet's only if its plan exists, which is written
 // before they are created.
 func (l layout) checkOwn() error {
@@ -92,17 +94,20 @@ func (l layout) checkOwn() error {
 	return nil
 }
 
-// remove deletes the testnet's directory, which must have passed checkOwn. It deletes the plan last, so that the directory is still
-// recognized as a testnet if it is interrupted.
+// remove deletes the testnet's directory, which must have passed checkOwn. It deletes nothing while a process uses a home. It deletes
+// the plan last, so that the directory is still recognized as a testnet if it is interrupted.
 func (l layout) remove() error {
 	files, err := os.ReadDir(l.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	for _, f := range files {
-		if !f.IsDir() {
-			continue
+	homes := slices.DeleteFunc(files, func(f os.DirEntry) bool { return !f.IsDir() })
+	for _, f := range homes {
+		if err := awaitUnused(l.home(f.Name())); err != nil {
+			return err
 		}
+	}
+	for _, f := range homes {
 		if err := robustio.RemoveAll(l.home(f.Name())); err != nil {
 			return err
 		}
@@ -124,6 +129,8 @@ type plan struct {
 	Nodes  []planned `json:"nodes"`
 	Faults Faults    `json:"faults,omitzero"` // without Paused, which each node's home records
 	Voters int       `json:"-"`               // during Up, this many of the first nodes found a consensus group
+
+	resumed bool // during Up, the nodes have run before
 }
 
 type planned struct {
@@ -169,7 +176,7 @@ func (l layout) load() (plan, error) {
 	}
 	var p plan
 	if err := json.Unmarshal(b, &p); err != nil {
-		return plan{}, fmt.Errorf("%s: %w", l.file(), err)
+		return plan{}, node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("%s is damaged: %v", l.file(), err), l.downHint())
 	}
 	return p, nil
 }
@@ -253,6 +260,10 @@ func (l layout) processes() ([]process, error) {
 		running = append(running, p)
 	}
 	return running, nil
+}
+
+func (l layout) downHint() string {
+	return "to erase it and start afresh, run 'p2pnode testnet down" + l.nameFlag() + "'"
 }
 
 // nameFlag returns " --name NAME", or "" for the default name.

@@ -37,7 +37,7 @@ func TestBadNamesAreUsageErrors(t *testing.T) {
 }
 
 func TestBadSizesAreUsageErrors(t *testing.T) {
-	for _, n := range []int{-1, 0, MaxNodes + 1} {
+	for _, n := range []int{-1, 0, maxNodes + 1} {
 		_, err := Up(t.Context(), Options{Dir: t.TempDir(), Binary: os.Args[0]}, n)
 		requireCode(t, err, node.CodeBadUsage, node.ExitUsage)
 	}
@@ -101,6 +101,27 @@ func TestDirectoryWithForeignFilesIsNotRemoved(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCommandsRemoveOnlyTheDirectoryAndTheLockThatTheyMade(t *testing.T) {
+	home, elsewhere := t.TempDir(), t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("P2PNODE_TESTNET_DIR", "")
+	root := filepath.Join(home, ".p2pnode-testnet")
+	down := func(o Options) {
+		_, _, err := Down(t.Context(), o)
+		require.NoError(t, err)
+	}
+	down(Options{})
+	require.NoDirExists(t, root)
+
+	down(Options{Dir: elsewhere})
+	require.DirExists(t, elsewhere)
+
+	require.NoError(t, os.Symlink(elsewhere, root))
+	require.NoError(t, writeFile(filepath.Join(root, "yarn.lock"), []byte("not ours")))
+	down(Options{Name: "yarn"})
+	require.FileExists(t, filepath.Join(root, "yarn.lock"))
 }
 
 func TestNodesDoNotInheritP2PNODEVariables(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/client"
 )
 
@@ -94,12 +93,12 @@ func TestLightClientKnowsThatItsNodeIsCutOff(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, Partition(ctx, n.o, [][]string{{"n1"}, {"n2"}}))
-	require.EqualValues(t, node.CodeCutOff, contact())
+	require.EqualValues(t, "cut-off", contact())
 	for _, key := range []string{"a", "absent"} {
 		_, err = strict.Get(ctx, key)
-		require.Equal(t, node.CodeCutOff, client.Code(err))
+		require.Equal(t, "cut-off", client.Code(err))
 		_, err = strict.List(ctx, key)
-		require.Equal(t, node.CodeCutOff, client.Code(err))
+		require.Equal(t, "cut-off", client.Code(err))
 	}
 	_, err = plain.Get(ctx, "a")
 	require.NoError(t, err)

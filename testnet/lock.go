@@ -18,8 +18,8 @@ const (
 	lockPoll = 20 * time.Millisecond
 )
 
-// lock takes an exclusive lock on file, creating its directory if needed. release removes the file, and the directory if it is then
-// empty. what describes the holder's activity, for the error after a timeout.
+// lock takes an exclusive lock on file, creating its directory if needed. release removes the file, unless it has content and so
+// is another program's. what describes the holder's activity, for the error after a timeout.
 func lock(ctx context.Context, file, what string) (release func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lockWait, errBusy)
 	defer cancel()
@@ -35,7 +35,7 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 			return nil, node.NewError(node.CodeTestnetRuns, errBusy, "another p2pnode command "+what,
 				"wait until it has ended, or stop that command")
 		case errors.Is(err, os.ErrNotExist):
-			continue // the previous holder removed the file and its directory
+			continue // the previous holder removed the directory; see layout.change
 		case errors.As(err, new(*os.PathError)):
 			return nil, placeError(err)
 		case err != nil:
@@ -44,9 +44,10 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 		// The previous holder may have removed the file in the meantime, in which case this lock is void.
 		if sameFile(f, file) {
 			return func() {
-				_ = os.Remove(file)
+				if info, err := f.Stat(); err == nil && info.Size() == 0 {
+					_ = os.Remove(file)
+				}
 				_ = f.Unlock()
-				_ = os.Remove(filepath.Dir(file)) // fails if the directory is not empty
 			}, nil
 		}
 		_ = f.Unlock()

@@ -2,8 +2,11 @@ package testnet
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"os/signal"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -11,8 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/node/consensus"
 )
 
 func TestLockRunPassesSignalsAndStopsDaemons(t *testing.T) {
@@ -49,6 +50,27 @@ func TestLockRunPassesSignalsAndStopsDaemons(t *testing.T) {
 	require.Equal(t, -1, r.exit())
 }
 
+// A shell that has started a helper becomes lock run, which then inherits the helper's orphans.
+func TestLockRunSparesTheOrphansOfAnEarlierChild(t *testing.T) {
+	t.Parallel()
+	n := upWithVoters(t, 1, 1)
+	ctx := n.within(5 * time.Minute)
+	_, code := n.settled(ctx, "n1", "lock", "run", "--ttl", "60s", "first", "--", "true")
+	require.Zero(t, code)
+	const script = `(until [ -e running ]; do sleep 0.05; done; (sleep 600 & echo $! >orphan); touch orphaned) >/dev/null 2>&1 &
+		exec "$0" --home "$1" lock run --ttl 60s job -- sh -c 'touch running; until [ -e orphaned ]; do sleep 0.05; done; cat orphan'`
+	cmd := exec.CommandContext(ctx, "sh", "-c", script, n.l.binary, n.l.home("n1"))
+	cmd.Dir = t.TempDir()
+	out, err := cmd.Output()
+	require.NoError(t, err)
+	orphan, err := strconv.Atoi(strings.TrimSpace(string(out)))
+	require.NoError(t, err)
+	state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", orphan))
+	require.NoError(t, err)
+	require.NotContains(t, string(state), ") Z ", "it has ended")
+	require.NoError(t, syscall.Kill(orphan, syscall.SIGKILL))
+}
+
 func TestLockRunWithLimitAndPeriod(t *testing.T) {
 	t.Parallel()
 	n := upWithVoters(t, 1, 1)
@@ -68,38 +90,4 @@ func TestLockRunWithLimitAndPeriod(t *testing.T) {
 	}
 	expect(0, "two", "--limit", "2", "--", "sh", "-c", inner(`sh -c '"$0" lock check two $P2PNODE_LOCK_TOKEN' "$0"`), n.l.binary)
 	expect(node.ExitConflict, "two", "--limit", "2", "--", "sh", "-c", inner(inner("true")))
-}
-
-func TestCompatLimitAndPeriodNeedUpgradedVoters(t *testing.T) {
-	t.Parallel()
-	n := upRelease(t, "0.2", 4, 3)
-	ctx := n.within(5 * soon)
-	for _, name := range founders[:2] {
-		n = n.upgrade(name)
-		n.healthy(ctx, founders...)
-		for _, flag := range []string{"--limit=2", "--once-per=1h"} {
-			out, err := exec.CommandContext(ctx, currentBinary(t), "--home", n.l.home(name), "lock", "run", "job", flag, "--", "true").CombinedOutput()
-			require.Error(t, err)
-			require.Contains(t, string(out), "upgrade all voters")
-		}
-	}
-	n = n.upgrade("n3")
-	n.healthy(ctx, founders...)
-	var tokens []api.Uint64
-	for range 2 {
-		lease, err := n.client("n1").Campaign(ctx, "job", consensus.CampaignOptions{Limit: 2, TTL: time.Minute})
-		require.NoError(t, err)
-		defer lease.Release(ctx)
-		tokens = append(tokens, api.Uint64(lease.Token()))
-	}
-	old := n.client("n4")
-	session, err := old.OpenSession(ctx, time.Minute)
-	require.NoError(t, err)
-	claim, err := old.AcquireLock(ctx, session.ID, "job", consensus.AcquireOptions{})
-	require.NoError(t, err)
-	require.False(t, claim.Granted)
-	n.poll(ctx, "the old node to see the oldest holder and itself", func() (any, bool) {
-		l, _ := old.Lock(ctx, "job", false)
-		return l, l.Token == tokens[0] && l.Waiters == 1
-	})
 }

@@ -26,7 +26,7 @@ func TestLockIsExclusiveAndLeavesNoFiles(t *testing.T) {
 				inside++
 				most = max(most, inside)
 				mu.Unlock()
-				// The file and its directory are removed and recreated while others wait. That must not let a second
+				// The file is removed and recreated while others wait. That must not let a second
 				// holder in.
 				mu.Lock()
 				inside--
@@ -37,7 +37,7 @@ func TestLockIsExclusiveAndLeavesNoFiles(t *testing.T) {
 	}
 	all.Wait()
 	require.Equal(t, 1, most)
-	require.NoDirExists(t, dir)
+	require.NoFileExists(t, file)
 }
 
 func assertNoError(t *testing.T, err error) bool {

@@ -145,18 +145,30 @@ func count(nodes []Node) {
 
 // odd returns, by node name, what keeps the nodes from forming one network of len(nodes) members. It is empty if all agree. Nodes with
 // the most common state are not listed for their state.
-func odd(nodes []Node) map[string]string {
+//
+// A resumed testnet may have members from outside, and nodes that have joined or left topics. Neither counts as a difference.
+func (p plan) odd(nodes []Node) map[string]string {
 	most := slices.MaxFunc(nodes, func(a, b Node) int { return a.Agrees - b.Agrees })
 	blame := map[string]string{}
 	for _, n := range nodes {
 		switch {
 		case n.State != StateUp:
 			blame[n.Name] = "does not answer"
-		case n.MembersAlive != len(nodes):
+		case n.MembersAlive < len(nodes), n.MembersAlive > len(nodes) && !p.resumed:
 			blame[n.Name] = fmt.Sprintf("sees %d of %d members alive", n.MembersAlive, len(nodes))
-		case !maps.Equal(n.Fingerprints, most.Fingerprints):
+		case differOnATopic(n, most), !p.resumed && !maps.Equal(n.Fingerprints, most.Fingerprints):
 			blame[n.Name] = "has a different state than " + most.Name
 		}
 	}
 	return blame
+}
+
+// differOnATopic reports whether two nodes have different states on a topic that both hold.
+func differOnATopic(a, b Node) bool {
+	for topic, fingerprint := range a.Fingerprints {
+		if other, held := b.Fingerprints[topic]; held && other != fingerprint {
+			return true
+		}
+	}
+	return false
 }

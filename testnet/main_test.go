@@ -189,8 +189,7 @@ func startHelper(t *testing.T, helper string, args ...string) process {
 	require.NoError(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
 	require.NoError(t, err)
-	_, err = fmt.Fprintln(pid, cmd.Process.Pid)
-	require.NoError(t, err)
+	require.NoError(t, writePID(pid, cmd.Process.Pid))
 	waited := make(chan struct{})
 	go func() {
 		defer close(waited)
@@ -200,7 +199,7 @@ func startHelper(t *testing.T, helper string, args ...string) process {
 		_ = cmd.Process.Kill()
 		<-waited
 	})
-	return process{pid: cmd.Process.Pid, home: home}
+	return process{pid: cmd.Process.Pid, home: home, local: true}
 }
 
 // real returns the options for a testnet of p2pnode with its own directory and ports. Its processes are stopped at the end of t.

@@ -16,7 +16,6 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 const impossible = 20 // zeros of a target that no test meets
@@ -158,23 +157,4 @@ func TestMineExplainsWhatBtcdRefuses(t *testing.T) {
 	b.override.Store(&map[string]any{"curtime": time.Now().AddDate(0, 0, -2).Unix()}) // btcd then takes itself to be behind
 	b.mine("--blocks", "1").exits(0)
 	require.Contains(t, b.mine().exits(node.ExitUnreachable), "still syncing")
-}
-
-func TestCompatReleasedWorkerMines(t *testing.T) {
-	t.Parallel()
-	n := upMixed(t, testbin.Current(t), testbin.Release(t, "0.2"))
-	b := startBtcd(n, &chaincfg.RegressionNetParams)
-	b.setTarget(impossible)
-	m := b.mine("--blocks", "5")
-	n.miningJobs("n1", "n1 to pause", func(jobs []api.MiningJob) bool {
-		if len(jobs) == 0 {
-			return false
-		}
-		job, err := n.client("n1").PauseJob(t.Context(), jobs[0].Job.ID)
-		return err == nil && !job.Ended()
-	})
-	b.setTarget(4)
-	b.call("generate", 1)
-	m.exits(0)
-	require.EqualValues(t, 6, b.call("getblockcount"))
 }

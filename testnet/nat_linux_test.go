@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // In these tests, n2 and n3 are each behind a NAT, and know the public relay n1. n1 does not hold the topic main, so it
@@ -198,17 +198,27 @@ func TestNodeGetsAPortMappingFromItsGateway(t *testing.T) {
 }
 
 // libp2p considers an address once four peers have observed it, and the node advertises it once one of them has dialled
-// it back.
+// it back. That node refuses newcomers, but not the dial-backs of AutoNAT and netcheck, which come from new peer IDs.
 func TestManuallyForwardedPortIsDetected(t *testing.T) {
 	t.Parallel()
 	const behind = 4
 	hosts := newLab(t, behind, lab.Forwarded)
 	at := func(ip netip.Addr) string { return fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", ip, labPort) }
-	n := upLab(t, hosts, func(int) []string { return []string{"--profile", "wan", "--listen", at(netip.IPv4Unspecified())} })
+	n := upLab(t, hosts, func(host int) []string {
+		return []string{"--profile", "wan", "--listen", at(netip.IPv4Unspecified()), fmt.Sprint("--open=", host != behind)}
+	})
 	n.poll(n.within(soon), "n5 to tell its router's address", func() (any, bool) {
 		info, err := n.client("n5").Node(t.Context())
 		return []any{info.Addrs, err}, slices.ContainsFunc(info.Addrs, func(a string) bool { return strings.HasPrefix(a, at(hosts.Addr(behind))) })
 	})
+	check, err := n.client("n5").Netcheck(n.within(soon), "")
+	require.NoError(t, err)
+	require.NotEmpty(t, check.Witnesses)
+	for _, peer := range check.Witnesses {
+		require.Len(t, peer.Dials, 1)
+		require.Empty(t, peer.Dials[0].Why)
+	}
+	require.NotContains(t, n.cli("n5", "status"), "refused")
 }
 
 // While all nodes write, the gateway gets a new address and loses its mappings, as many home gateways do every night.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // faultNet is a lab in which node nX, with the profile wan, is started on demand on host X-1, each with its own network
@@ -46,7 +46,7 @@ func (n *faultNet) start(t *testing.T, host int, bootstrap []string, flags ...st
 
 func (n *faultNet) spawn(t *testing.T, host int, bootstrap []string, flags ...string) *child {
 	t.Helper()
-	onHost := func(cmd *exec.Cmd) error { return n.lab.Start(host, cmd) }
+	onHost := openNodeOn(n.lab, host)
 	c, err := n.l.spawnBy(onHost, n.plan.Nodes[host], bootstrap, append(flags, "--profile", "wan")...)
 	require.NoError(t, err)
 	return c
@@ -141,18 +141,18 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 	})
 	t.Run("UDP is blocked", func(t *testing.T) {
 		c, exit := n.check(t, n.placed(t, n.start(t, hostBlocked, known)))
-		require.Equal(t, node.CodeUDPBlocked, c.Cause)
+		require.Equal(t, "udp-blocked", c.Cause)
 		require.Zero(t, exit, "it is reached through the relay")
 	})
 	t.Run("inbound connections are blocked", func(t *testing.T) {
 		n.shut(t, hostShut)
 		c, _ := n.check(t, n.start(t, hostShut, known)) // exits with 0 once it has a relay reservation
-		require.Equal(t, node.CodeInboundBlocked, c.Cause)
+		require.Equal(t, "inbound-blocked", c.Cause)
 	})
 	t.Run("the NAT is symmetric", func(t *testing.T) {
 		name := n.placed(t, n.start(t, hostSymmetric, known))
 		c, exit := n.check(t, name)
-		require.Equal(t, node.CodeSymmetricNAT, c.Cause)
+		require.Equal(t, "symmetric-nat", c.Cause)
 		require.Zero(t, exit)
 		c, _ = n.check(t, name, "--peer", other)
 		require.Equal(t, "direct", c.Peer.Path)
@@ -160,7 +160,7 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 	})
 	t.Run("the announced address is wrong", func(t *testing.T) {
 		c, exit := n.check(t, n.start(t, hostAnnounce, known, "--announce", "/ip4/11.0.99.99/udp/4747/quic-v1"))
-		require.Equal(t, node.CodeWrongAnnounce, c.Cause)
+		require.Equal(t, "wrong-announce", c.Cause)
 		require.Equal(t, node.ExitCheck, exit)
 	})
 	t.Run("the relay is full", func(t *testing.T) {
@@ -169,7 +169,7 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 		n.settings(t, hostFiller, "[network]\nrelay = \"only\"\n")
 		n.placed(t, n.start(t, hostFiller, n.addresses(hostFull)))
 		c, exit := n.check(t, n.start(t, hostCone, n.addresses(hostFull)))
-		require.Equal(t, node.CodeRelayFull, c.Cause)
+		require.Equal(t, "relay-full", c.Cause)
 		require.Equal(t, node.ExitCheck, exit)
 	})
 	t.Run("the clock is an hour ahead", func(t *testing.T) {
@@ -178,12 +178,12 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 		}
 		right := n.l.binary
 		defer func() { n.l.binary = right }()
-		n.l.binary = wrongClocks(t)
+		n.l.binary = wrongClocks(t, "..")
 		require.NoError(t, writeFile(filepath.Join(n.l.home(n.plan.Nodes[hostClock].Name), "clock"), []byte("3600")))
 		name := n.start(t, hostClock, known)
 		n.l.binary = right
 		c, exit := n.check(t, name)
-		require.Equal(t, node.CodeClockSkew, c.Cause)
+		require.Equal(t, "clock-skew", c.Cause)
 		require.InDelta(t, 3600, *c.Clock, 5)
 		require.Zero(t, exit)
 	})

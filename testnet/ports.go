@@ -35,6 +35,30 @@ func (l layout) portRange() (first, last int, err error) {
 	return first, last, nil
 }
 
+// assignPorts gives the nodes the ports that they lack. The caller holds the lock on ports.
+func (l layout) assignPorts(nodes []planned) error {
+	taken, err := l.takenPorts()
+	if err != nil {
+		return err
+	}
+	var lacking []*int
+	for i := range nodes {
+		n := &nodes[i]
+		taken[n.Port], taken[n.WebSocketPort] = true, true
+		if n.Port == 0 {
+			lacking = append(lacking, &n.Port)
+		}
+		if n.WebSocketPort == 0 && l.browsers {
+			lacking = append(lacking, &n.WebSocketPort)
+		}
+	}
+	ports, err := l.freePorts(len(lacking), taken)
+	for i, port := range ports {
+		*lacking[i] = port
+	}
+	return err
+}
+
 // freePorts picks n ports on which loopback is free for both TCP and UDP, none of them in taken. The search starts at a port that
 // depends only on the testnet's directory, so the same testnet gets the same ports again.
 func (l layout) freePorts(n int, taken map[int]bool) ([]int, error) {

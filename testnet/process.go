@@ -3,21 +3,26 @@ package testnet
 // This file finds, signals and stops the processes of nodes.
 //
 // A node's standard input is its pid file, which is locked before the process starts. The system releases that lock when the process
-// ends, however it ends. The pid in a locked file is therefore the node's, and a pid in an unlocked file is never used.
+// ends, however it ends, so a pid in an unlocked file is never used. A lock is also visible in other containers and on other machines,
+// where the pid is that of an unrelated program. A process is therefore signalled only if its pid is known to be valid here.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/rogpeppe/go-internal/robustio"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
 )
 
 const (
@@ -35,8 +40,9 @@ const (
 
 // process is one run of the node in a home directory.
 type process struct {
-	pid  int
-	home string
+	pid   int
+	home  string
+	local bool // pid is valid here, so the process may be signalled
 }
 
 // createPIDFile replaces the files of the previous process in home with an empty, locked pid file.
@@ -56,11 +62,28 @@ func createPIDFile(home string) (*os.File, error) {
 	return f, nil
 }
 
+// writePID writes the two lines of a pid file: the pid of a child of this process, and where it is valid.
+func writePID(f *os.File, pid int) error {
+	_, err := fmt.Fprintf(f, "%d\n%s\n", pid, pidSpace())
+	return err
+}
+
+// readPID returns what writePID wrote. pid is 0 if the file holds none, and space is empty in a file of release 0.7.
+func readPID(file string) (pid int, space string) {
+	text, _ := os.ReadFile(file) // a missing file holds none
+	if _, err := fmt.Sscanf(string(text), "%d\n", &pid); err != nil {
+		return 0, ""
+	}
+	_, space, _ = strings.Cut(string(text), "\n")
+	return pid, strings.TrimSpace(space)
+}
+
 // findProcess returns the process of the node in home, or os.ErrProcessDone if there is none.
 func findProcess(home string) (process, error) {
 	file := filepath.Join(home, pidFile)
 	for began := time.Now(); time.Since(began) < pidWait; time.Sleep(pollProcess) {
-		pid := readPID(file)
+		pid, space := readPID(file)
+		local := space != "" && space == pidSpace() || hasOpen(pid, file)
 		held, err := isHeld(file)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return process{}, err
@@ -68,8 +91,8 @@ func findProcess(home string) (process, error) {
 		if !held {
 			return dataDirHolder(home)
 		}
-		if pid > 0 && pid == readPID(file) { // otherwise a restart has replaced the file
-			return process{pid: pid, home: home}, nil
+		if again, _ := readPID(file); pid > 0 && pid == again { // otherwise a restart has replaced the file
+			return process{pid: pid, home: home, local: local}, nil
 		}
 		// The command that starts the node has not written the pid yet, or was killed before it could.
 		if p, err := dataDirHolder(home); err == nil {
@@ -79,17 +102,8 @@ func findProcess(home string) (process, error) {
 	return process{}, fmt.Errorf("%s is locked, but names no process: find the node with 'ps', and kill it", file)
 }
 
-// readPID returns the pid in file, or 0 if it holds none.
-func readPID(file string) (pid int) {
-	text, _ := os.ReadFile(file) // a missing file holds none
-	if _, err := fmt.Sscanf(string(text), "%d\n", &pid); err != nil {
-		return 0
-	}
-	return pid
-}
-
-// dataDirHolder returns the node that has locked home as its data directory, or os.ErrProcessDone. This finds nodes without a locked
-// pid file, such as those that release 0.6 or the user started.
+// dataDirHolder returns the node that uses home as its data directory, or os.ErrProcessDone. This finds a node without a locked pid
+// file, such as one that the user started. It does not test the directory's lock, which would make a starting node fail.
 func dataDirHolder(home string) (process, error) {
 	info, err := node.ReadLock(home)
 	if err != nil || info.PID <= 0 {
@@ -98,20 +112,54 @@ func dataDirHolder(home string) (process, error) {
 	if info.API == "" { // a command such as init
 		return process{}, os.ErrProcessDone
 	}
-	held, err := isHeld(filepath.Join(home, dataDirLock))
+	if hasOpen(info.PID, filepath.Join(home, dataDirLock)) {
+		return process{pid: info.PID, home: home, local: true}, nil
+	}
+	if withNodeOf(home, func(context.Context, *api.Client) {}) {
+		return process{pid: info.PID, home: home}, nil
+	}
+	return process{}, os.ErrProcessDone
+}
+
+// withNodeOf calls f if the node that uses home answers on its API, and reports whether it did. The address may lead to another
+// node if this one has crashed, or if home is a copy.
+func withNodeOf(home string, f func(context.Context, *api.Client)) bool {
+	info, _ := node.ReadLock(home) // without an address, the client fails
+	c, err := api.NewClient(info.API)
 	if err != nil {
-		return process{}, err
+		return false
 	}
-	if !held {
-		return process{}, os.ErrProcessDone
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	defer cancel()
+	if self, err := c.Node(ctx); err != nil || !samePath(self.Home, home) {
+		return false
 	}
-	return process{pid: info.PID, home: home}, nil
+	f(ctx, c)
+	return true
+}
+
+// awaitUnused waits until no process uses home, including those that findProcess cannot see. It takes the directory's lock to
+// find out, so call it only to start a node there, or to delete it.
+func awaitUnused(home string) error {
+	for began := time.Now(); ; time.Sleep(lockPoll) {
+		release, err := node.LockDir(home, node.LockInfo{PID: os.Getpid(), Started: time.Now()})
+		if err == nil {
+			return release()
+		}
+		if e, ok := errors.AsType[*node.Error](err); !ok || e.Code != node.CodeDataDirLocked {
+			return nil // such as a full disk, which must not keep a testnet from being deleted
+		}
+		if time.Since(began) > leaveGrace {
+			return node.NewError(node.CodeTestnetRuns, err, err.Error(), "stop that process, in the container or on the machine where it runs")
+		}
+	}
 }
 
 // alive reports whether this process is still running.
 func (p process) alive() bool {
 	now, err := findProcess(p.home)
-	return err == nil && now == p
+	return err == nil && now.pid == p.pid
 }
 
 // paused reports whether Pause has stopped the process.
@@ -130,10 +178,27 @@ func (p process) signal(sig syscall.Signal) error {
 	if !p.alive() {
 		return os.ErrProcessDone
 	}
+	if !p.local {
+		return node.NewError(node.CodeTestnetRuns, nil,
+			fmt.Sprintf("the node in %s was not started by a testnet command here, so pid %d may be another program", p.home, p.pid),
+			"run this command in the container or on the machine where the node runs, or stop the node by other means")
+	}
 	if err != nil {
 		return err
 	}
 	return h.Signal(sig)
+}
+
+// terminate asks the node to leave its network and exit. One that cannot get SIGTERM is asked through its API.
+func (p process) terminate() error {
+	if !p.local || runtime.GOOS == "windows" {
+		withNodeOf(p.home, func(ctx context.Context, c *api.Client) { _ = c.Stop(ctx) }) // stop reports a node that goes on
+		return nil
+	}
+	if err := p.signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	return p.setPaused(false)
 }
 
 // gone waits until the process has exited or ctx is done.
@@ -159,15 +224,19 @@ func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 			return 0, fmt.Errorf("stop process %d: %w", p.pid, err)
 		}
 	}
+	if slices.ContainsFunc(ps, func(p process) bool { return !p.local }) {
+		grace = max(grace, leaveGrace) // SIGKILL cannot follow
+	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
+	var firstErr error
 	for _, p := range ps {
-		if p.gone(ctx) == nil {
-			continue
+		if p.gone(ctx) != nil {
+			firstErr = cmp.Or(firstErr, kill(p))
 		}
-		if err := kill(p); err != nil {
-			return 0, err
-		}
+	}
+	if firstErr != nil {
+		return 0, firstErr
 	}
 	return len(ps), nil
 }

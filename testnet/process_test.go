@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +24,7 @@ func TestExitedProcessIsNotAliveEvenBeforeItIsReaped(t *testing.T) {
 	require.NoError(t, cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
-	fmt.Fprintln(pid, cmd.Process.Pid)
+	require.NoError(t, writePID(pid, cmd.Process.Pid))
 	require.NoError(t, pid.Close())
 
 	p, err := findProcess(home)
@@ -59,12 +60,11 @@ func TestStopKillsAtOnceWhenTheContextEnds(t *testing.T) {
 func TestReusedPIDIsNotSignalled(t *testing.T) {
 	foreign := startHelper(t, "wait")
 	for name, c := range map[string]struct{ file, format string }{
-		"in the pid file":                {pidFile, "%d\n"},
-		"in the pid file of release 0.6": {pidFile, "%d 1234 00000000-0000-0000-0000-000000000000\n"},
-		"in the data directory's lock":   {dataDirLock, `{"pid":%d,"api":"off"}`},
+		"in the pid file":              {pidFile, "%d\n" + pidSpace() + "\n"},
+		"in the data directory's lock": {dataDirLock, `{"pid":%d,"api":"off"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stale := process{pid: foreign.pid, home: t.TempDir()}
+			stale := process{pid: foreign.pid, home: t.TempDir(), local: true}
 			require.NoError(t, writeFile(filepath.Join(stale.home, c.file), fmt.Appendf(nil, c.format, foreign.pid)))
 			_, err := findProcess(stale.home)
 			require.ErrorIs(t, err, os.ErrProcessDone)
@@ -90,15 +90,62 @@ func TestLockedPIDFileWithoutAValidPID(t *testing.T) {
 				_, err := findProcess(home)
 				require.ErrorContains(t, err, "names no process")
 			})
-
-			release, err := node.LockDir(home, node.LockInfo{PID: 17, API: "off"})
-			require.NoError(t, err)
-			defer release()
-			p, err := findProcess(home)
-			require.NoError(t, err)
-			require.Equal(t, 17, p.pid, "the node's own lock names it")
 		})
 	}
+}
+
+// The lock is held, as by a node in another container, and the pid is that of another program here.
+func TestPIDFromElsewhereIsNotSignalled(t *testing.T) {
+	foreign := startHelper(t, "wait")
+	for name, format := range map[string]string{"another PID namespace": "%d\nelsewhere\n", "a file of release 0.7": "%d\n"} {
+		t.Run(name, func(t *testing.T) {
+			home := t.TempDir()
+			pid, err := createPIDFile(home)
+			require.NoError(t, err)
+			defer pid.Close()
+			fmt.Fprintf(pid, format, foreign.pid)
+			p, err := findProcess(home)
+			require.NoError(t, err)
+			synctest.Test(t, func(t *testing.T) {
+				_, stopErr := stop(t.Context(), time.Second, []process{p})
+				for _, err := range []error{stopErr, kill(p), p.setPaused(true)} {
+					requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
+				}
+			})
+			require.True(t, foreign.alive())
+		})
+	}
+}
+
+func TestLookingForANodeDoesNotKeepOneFromStarting(t *testing.T) {
+	home := t.TempDir()
+	crashed := fmt.Appendf(nil, `{"pid":%d,"api":"off"}`, os.Getppid())
+	ctx, cancel := context.WithCancel(t.Context())
+	var looking sync.WaitGroup
+	defer looking.Wait()
+	defer cancel()
+	looking.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = findProcess(home)
+		}
+	})
+	for range 1000 {
+		require.NoError(t, os.WriteFile(filepath.Join(home, dataDirLock), crashed, 0o600))
+		release, err := node.LockDir(home, node.LockInfo{})
+		require.NoError(t, err)
+		require.NoError(t, release())
+	}
+}
+
+func TestHomeInUseByAnUnknownProcessIsNotRemoved(t *testing.T) {
+	l := layout{dir: t.TempDir()}
+	require.NoError(t, os.Mkdir(l.home("n1"), 0o700))
+	release, err := node.LockDir(l.home("n2"), node.LockInfo{PID: 17, API: "off"})
+	require.NoError(t, err)
+	defer release()
+	synctest.Test(t, func(t *testing.T) { requireCode(t, l.remove(), node.CodeTestnetRuns, node.ExitConflict) })
+	require.DirExists(t, l.home("n1"))
+	require.DirExists(t, l.home("n2"))
 }
 
 func TestCommandThatLocksAHomeIsNotANode(t *testing.T) {

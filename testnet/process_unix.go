@@ -17,20 +17,12 @@ func ownSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: tru
 // hold locks f until it is closed, both here and in the processes that inherit it.
 func hold(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX) }
 
-// isHeld reports whether a process has an exclusive lock on file.
+// isHeld reports whether a process holds a pid file. The shared lock that it takes to find out only delays hold.
 func isHeld(file string) (bool, error) {
 	probe := flock.New(file, flock.SetFlag(os.O_RDONLY))
 	defer probe.Close()
 	free, err := probe.TryRLock()
 	return err == nil && !free, err
-}
-
-// terminate asks the node to leave its network and exit.
-func (p process) terminate() error {
-	if err := p.signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	return p.setPaused(false)
 }
 
 // setPaused pauses or resumes the process.

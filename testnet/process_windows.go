@@ -1,7 +1,6 @@
 package testnet
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"golang.org/x/sys/windows"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/api"
 )
 
 // ownSession returns the attributes of a process with a hidden console of its own, so that it outlives its parent's.
@@ -22,7 +20,7 @@ func ownSession() *syscall.SysProcAttr {
 // hold does nothing. Processes do not inherit locks here, so a file is held by being open for writing.
 func hold(*os.File) error { return nil }
 
-// isHeld reports whether a process has file open for writing.
+// isHeld reports whether a process has a pid file open for writing.
 func isHeld(file string) (bool, error) {
 	name, err := windows.UTF16PtrFromString(file)
 	if err != nil {
@@ -37,18 +35,6 @@ func isHeld(file string) (bool, error) {
 		return false, &os.PathError{Op: "open", Path: file, Err: err}
 	}
 	return false, windows.CloseHandle(probe)
-}
-
-// terminate asks the node through its API to leave its network and exit, because Windows has no SIGTERM.
-func (p process) terminate() error {
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
-	defer cancel()
-	info, _ := node.ReadLock(p.home) // without an address, the client fails
-	if c, err := api.NewClient(info.API); err == nil {
-		defer c.Close()
-		_ = c.Stop(ctx) // a node that does not answer is killed after the grace period
-	}
-	return nil
 }
 
 func (process) setPaused(bool) error {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // restartWithConfig gives a node a config.toml and restarts it.
@@ -65,10 +64,4 @@ command = ["sh", "-c", "sleep 0.2; tr a-z A-Z"] # slow enough to be acknowledged
 	require.NoError(t, err)
 	n.queryGives("n1", 0, map[string]string{"n1": "pong", "n2": "pong"}, "ping")
 	n.queryGives("n1", node.ExitCheck, map[string]string{"n3": "!unreachable"}, "ping", "--peer", "n3")
-}
-
-func TestCompatReleasedNodeIsReportedByAQuery(t *testing.T) {
-	t.Parallel()
-	n := upMixed(t, currentBinary(t), testbin.Release(t, "0.1"))
-	n.queryGives("n1", node.ExitCheck, map[string]string{"n1": "pong", "n2": "!unsupported"}, "ping")
 }

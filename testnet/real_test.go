@@ -466,3 +466,16 @@ func TestTestnetCommandsWorkWithRealNodes(t *testing.T) {
 	_, _, code = p2pnode("status")
 	require.Equal(t, node.ExitNotFound, code)
 }
+
+// counted returns a node's counter with the given name and label value.
+func (n testNet) counted(name, metric, label, value string) (count float64) {
+	n.t.Helper()
+	status, err := n.client(name).Status(n.within(soon))
+	require.NoError(n.t, err)
+	for _, m := range status.Counters {
+		if m.Name == metric && m.Labels[label] == value {
+			count += m.Value
+		}
+	}
+	return count
+}

@@ -8,9 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // warns waits until the node reports a problem with this code.
@@ -41,7 +40,7 @@ func TestRelayBehindANATTakesAReservation(t *testing.T) {
 	n := newFaultNet(t, newLab(t, 1, lab.Cone))
 	n.start(t, 0, nil, "--relay-service")
 	hidden := n.placed(t, n.start(t, 1, n.addresses(0), "--relay-service"))
-	n.warns(hidden, node.CodeRelayUnusable)
+	n.warns(hidden, "relay-unusable")
 }
 
 func TestNodesBehindOneNATConnectDirectly(t *testing.T) {

@@ -11,8 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// eachRelease runs f as a parallel subtest for each released version. A subtest that runs the release may be skipped; see
-// testbin.Runnable.
+// eachRelease runs f as a parallel subtest for each released version, whose fixtures it may open.
 func eachRelease(t *testing.T, f func(t *testing.T, version string)) {
 	for _, version := range testbin.Releases {
 		t.Run(version, func(t *testing.T) {
@@ -26,6 +25,12 @@ func eachRelease(t *testing.T, f func(t *testing.T, version string)) {
 func currentBinary(t testing.TB) string {
 	t.Helper()
 	return testbin.Current(t)
+}
+
+// latestBinary returns the path of the p2pnode of the latest release.
+func latestBinary(t testing.TB) string {
+	t.Helper()
+	return testbin.Release(t, testbin.Latest)
 }
 
 // upMixed starts a testnet in which node nX runs binaries[X-1], and returns when all nodes agree. Later starts and commands use
@@ -62,7 +67,7 @@ func planNet(t testing.TB, size int) (testNet, plan) {
 }
 
 // using returns the same testnet with another binary for starting nodes and running commands, as in
-// Restart(ctx, n.using(testbin.Release(t, "0.1")).o, "n2").
+// Restart(ctx, n.using(latestBinary(t)).o, "n2").
 func (n testNet) using(binary string) testNet {
 	n.o.Binary, n.l.binary = binary, binary
 	return n

@@ -22,7 +22,8 @@ type Report struct {
 	Nodes []Node        // n1, n2, ...
 	Took  time.Duration // time that Up took until all nodes agreed; otherwise 0
 
-	Faults Faults
+	Resumed bool // Up has started a stopped testnet, with its data
+	Faults  Faults
 
 	census map[string]census // by the name of the node that was asked; a node may be missing
 }
@@ -87,6 +88,9 @@ func (r Report) summary() string {
 	}
 	digest := shortDigest(most.digest())
 	switch {
+	case r.Resumed:
+		return fmt.Sprintf("testnet %q: resumed %d nodes with their data in %.1f s, all converged (digest %s)",
+			r.Name, len(r.Nodes), r.Took.Seconds(), digest)
 	case r.Took > 0:
 		return fmt.Sprintf("testnet %q: %d nodes in %.1f s, all converged (digest %s)", r.Name, len(r.Nodes), r.Took.Seconds(), digest)
 	case up == 0:

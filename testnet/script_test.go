@@ -88,6 +88,7 @@ func TestDemoStopsItsNodesWhenASignalEndsIt(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "demo.sh"), text, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "testnet.sh"), []byte(`#!/bin/sh
 echo "$1"
+[ "$1" != status ] || exit 4
 [ "$1" != exec ] || kill -s "$SIGNAL" 0 # to all of the process group, as a terminal does
 `), 0o700))
 	for name, sig := range map[string]syscall.Signal{"HUP": syscall.SIGHUP, "INT": syscall.SIGINT, "TERM": syscall.SIGTERM} {
@@ -103,6 +104,17 @@ echo "$1"
 			require.Equal(t, 128+int(sig), exitCode(t, err))
 		})
 	}
+}
+
+func TestDemoLeavesAnExistingTestnetAlone(t *testing.T) {
+	dir := t.TempDir()
+	text, err := os.ReadFile("demo.sh")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "demo.sh"), text, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "testnet.sh"), []byte("#!/bin/sh\necho \"$1\"\n"), 0o700))
+	out, err := runIn(dir, filepath.Join(dir, "demo.sh"))
+	require.ErrorContains(t, err, "there is already a testnet named demo")
+	require.Empty(t, out, "a command other than status has run")
 }
 
 func mustLook(t *testing.T, program string) string {

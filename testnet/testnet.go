@@ -4,16 +4,18 @@
 // A testnet is a directory. It outlives the command that created it, and all other commands read their information from it:
 //
 //	DIR/NAME.lock            held by the command that changes the testnet; removed afterwards
-//	DIR/ports.lock           held while free ports are picked
+//	DIR/free_ports.lock      held while free ports are picked
 //	DIR/NAME/testnet.json    nodes, their ports and peer ids, and the faults
 //	DIR/NAME/n1/             home directory of node n1, with p2pnode's files and:
-//	DIR/NAME/n1/pid          pid of its process, which keeps the file locked, so that a reused pid is never killed
+//	DIR/NAME/n1/pid          pid of its process, which keeps the file locked, and where that pid is valid
 //	DIR/NAME/n1/paused       exists while the node is paused
 //	DIR/NAME/n1/testnet-faults.json   the faults that it applies; see package faultnet
 //	DIR/NAME/n1/log          its output, over all restarts
 //
 // Each node runs in its own process session, so it keeps running when the command exits and does not receive Ctrl-C. The network is
 // named testnet-NAME, so two testnets never mix.
+//
+// Not a supported API: it may change in any release.
 package testnet
 
 import (
@@ -33,8 +35,8 @@ import (
 // Defaults and limits.
 const (
 	DefaultName     = "default"
-	DefaultDeadline = 30 * time.Second
-	MaxNodes        = 200 // guess: 100 processes take about 4 GB
+	defaultDeadline = 30 * time.Second
+	maxNodes        = 200 // guess: 100 processes take about 4 GB
 )
 
 // Options select a testnet and configure how it runs. The zero value selects the testnet "default" and runs the calling program.
@@ -42,7 +44,7 @@ type Options struct {
 	Name     string        // 1 to 24 characters of [a-z0-9-]; "" means DefaultName
 	Dir      string        // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
 	Binary   string        // the p2pnode binary to run; "" means the calling program
-	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means DefaultDeadline
+	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means defaultDeadline
 
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
 	Voters      int  // Up makes this many of the first nodes the voters of a consensus group, and waits for its leader; 0 means no group
@@ -177,10 +179,15 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 	if err != nil {
 		return Node{}, err
 	}
-	if proc, err := l.process(name); err == nil {
-		if _, err := stop(ctx, leaveGrace, []process{proc}); err != nil {
-			return Node{}, err
-		}
+	proc, err := l.process(name)
+	if err == nil {
+		_, err = stop(ctx, leaveGrace, []process{proc})
+	}
+	if err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return Node{}, err
+	}
+	if err := awaitUnused(l.home(name)); err != nil {
+		return Node{}, err
 	}
 	if err := l.writeRules(p); err != nil {
 		return Node{}, err
@@ -219,9 +226,19 @@ func (l layout) bootstraps(p plan, self int) []string {
 	return addrs
 }
 
-// change acquires the testnet's lock, which commands hold while they change it.
+// change acquires the testnet's lock, which commands hold while they change it. release removes the default directory of
+// testnets if it is then empty, and is not a link that the user has made.
 func (l layout) change(ctx context.Context) (release func(), err error) {
-	return lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
+	unlock, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		unlock()
+		if info, err := os.Lstat(l.root); l.defaultRoot && err == nil && info.IsDir() {
+			_ = os.Remove(l.root) // fails unless it is empty
+		}
+	}, nil
 }
 
 // Logs copies a node's log to w.

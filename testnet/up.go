@@ -26,47 +26,55 @@ const (
 	tailsShown    = 3                     // logs that an error shows
 )
 
-// Up starts a testnet of n nodes, and returns when all of them see n live members and have the same state. If ctx ends first, Up stops
-// the nodes and removes the directory. If the deadline passes or a node exits, it stops the nodes and keeps the logs. The error is
-// ctx's, or a *node.Error with the code bad-usage (also for a directory with unrelated files), store-unreadable, testnet-runs or
-// testnet-failed.
+// Up starts a testnet of n nodes, and returns when all of them see n live members and have the same state. If the testnet exists and
+// is stopped, Up resumes it with its data and without its faults, and adds nodes if n is higher.
+//
+// If ctx ends first, Up stops the nodes, and removes the directory if it has created it. If the deadline passes or a node exits, it
+// stops the nodes and keeps the files. The error is ctx's, or a *node.Error with the code bad-usage (also for a directory with
+// unrelated files, or options that do not fit the stopped testnet), store-unreadable, testnet-runs or testnet-failed.
 func Up(ctx context.Context, o Options, n int) (Report, error) {
 	began := time.Now()
 	l, err := o.layout()
 	if err != nil {
 		return Report{}, err
 	}
-	if n < 1 || n > MaxNodes {
+	if n < 1 || n > maxNodes {
 		return Report{}, node.NewError(node.CodeBadUsage, nil,
-			fmt.Sprintf("a testnet has 1 to %d nodes, not %d", MaxNodes, n), "")
+			fmt.Sprintf("a testnet has 1 to %d nodes, not %d", maxNodes, n), "")
 	}
 	if err := checkVoters(o.Voters, n); err != nil {
 		return Report{}, err
 	}
-	release, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
+	release, err := l.change(ctx)
 	if err != nil {
 		return Report{}, err
 	}
 	defer release()
-	p, err := l.prepare(ctx, n)
+	p, err := l.stopped()
+	if err != nil {
+		return Report{}, err
+	}
+	resumes := len(p.Nodes) > 0
+	if resumes {
+		p, err = l.prepareAgain(ctx, p, o, n)
+	} else if p, err = l.prepare(ctx, n); err == nil {
+		err = l.configure(p, o.Voters, o.Config)
+	}
 	if err != nil {
 		return Report{}, err
 	}
 	for i := range p.Nodes {
-		p.Nodes[i].Coordinates = o.Coordinates
+		p.Nodes[i].Coordinates = p.Nodes[i].Coordinates || o.Coordinates
 	}
-	if err := l.configure(p, o.Voters, o.Config); err != nil {
-		return Report{}, err
-	}
-	p.Voters = o.Voters
+	p.Voters, p.resumed = o.Voters, p.Nodes[0].ID != ""
 
 	runCtx, cancel := o.withDeadline(ctx)
 	defer cancel()
 	nodes, err := l.bringUp(runCtx, p)
 	if err != nil {
-		return Report{}, errors.Join(err, l.abandon(ctx.Err() != nil))
+		return Report{}, errors.Join(err, l.abandon(ctx.Err() != nil && !resumes))
 	}
-	return Report{Name: l.name, Nodes: nodes, Took: time.Since(began)}, nil
+	return Report{Name: l.name, Nodes: nodes, Took: time.Since(began), Resumed: p.resumed}, nil
 }
 
 // errDeadline is the cause when Options.Deadline, not the caller's context, ended the wait.
@@ -75,68 +83,26 @@ var errDeadline = errors.New("the testnet's deadline passed")
 func (o Options) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := o.Deadline
 	if d == 0 {
-		d = DefaultDeadline
+		d = defaultDeadline
 	}
 	return context.WithTimeoutCause(ctx, d, errDeadline)
 }
 
-// prepare creates the testnet's directory and picks ports for n nodes. It replaces the files of a stopped testnet.
+// prepare creates the directory of a new testnet, with homes and ports for n nodes.
 func (l layout) prepare(ctx context.Context, n int) (plan, error) {
-	if err := l.checkOwn(); err != nil {
-		return plan{}, err
-	}
-	running, err := l.processes()
-	if err != nil {
-		return plan{}, err
-	}
-	if len(running) > 0 {
-		return plan{}, node.NewError(node.CodeTestnetRuns, nil, fmt.Sprintf("testnet %q is already running", l.name),
-			"stop it with 'p2pnode testnet down"+l.nameFlag()+"', or start another one with --name")
-	}
-	if err := l.remove(); err != nil {
-		return plan{}, err
-	}
-	release, err := lock(ctx, l.portsLock(), "is looking for free ports")
-	if err != nil {
-		return plan{}, err
-	}
-	defer release()
-	taken, err := l.takenPorts()
-	if err != nil {
-		return plan{}, err
-	}
-	needed := n
-	if l.browsers {
-		needed = 2 * n
-	}
-	ports, err := l.freePorts(needed, taken)
-	if err != nil {
-		return plan{}, err
-	}
-	var p plan
-	for i, port := range ports[:n] {
-		p.Nodes = append(p.Nodes, planned{Name: fmt.Sprintf("n%d", i+1), Port: port})
-	}
-	for i, port := range ports[n:] {
-		p.Nodes[i].WebSocketPort = port
-	}
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
-		return plan{}, err
+		return plan{}, placeError(err)
 	}
-	if err := l.save(p); err != nil {
-		return plan{}, err
-	}
-	for _, n := range p.Nodes {
-		if err := os.Mkdir(l.home(n.Name), 0o700); err != nil {
-			return plan{}, err
-		}
-	}
-	return p, l.writeRules(p)
+	return l.extend(ctx, plan{}, n)
 }
 
 // bringUp starts all nodes, waits until they agree, and returns them.
 func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
-	children, err := l.start(ctx, p)
+	start := l.start
+	if p.resumed {
+		start = l.startTogether
+	}
+	children, err := start(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +151,7 @@ func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node
 	tick := time.NewTicker(pollAgreement)
 	defer tick.Stop()
 	for {
-		if nodes, err := l.survey(ctx, p); err == nil && len(odd(nodes)) == 0 && l.founded(ctx, p) {
+		if nodes, err := l.survey(ctx, p); err == nil && len(p.odd(nodes)) == 0 && l.founded(ctx, p) {
 			return nodes, nil
 		}
 		if i := slices.IndexFunc(children, (*child).ended); i >= 0 {
@@ -208,7 +174,7 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	blame := odd(nodes)
+	blame := p.odd(nodes)
 	if len(blame) == 0 && !l.founded(ctx, p) {
 		return nil, startError(errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.name), l.logHint("n1"))
 	}
@@ -310,8 +276,8 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 		return nil, startError(err, fmt.Sprintf("start %s: %v", n.Name, err), "")
 	}
 	c := &child{l: l, name: n.Name, exited: make(chan struct{})}
-	c.proc = process{pid: cmd.Process.Pid, home: l.home(n.Name)}
-	_, err = fmt.Fprintln(pid, c.proc.pid)
+	c.proc = process{pid: cmd.Process.Pid, home: l.home(n.Name), local: true}
+	err = writePID(pid, c.proc.pid)
 	go func() {
 		c.exit = cmd.Wait()
 		close(c.exited)

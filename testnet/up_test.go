@@ -75,12 +75,12 @@ func TestLifeOfATestnet(t *testing.T) {
 	require.True(t, existed)
 	require.Equal(t, 3, stopped)
 	requireNoProcess(t, o)
-	require.NoDirExists(t, o.Dir)
+	requireEmptyDir(t, o.Dir)
 	stopped, existed, err = Down(t.Context(), o)
 	require.NoError(t, err, "there is nothing to do")
 	require.False(t, existed)
 	require.Zero(t, stopped)
-	require.NoDirExists(t, o.Dir)
+	requireEmptyDir(t, o.Dir)
 }
 
 func TestUpExplainsWhyANodeFailedToStart(t *testing.T) {
@@ -181,7 +181,7 @@ func TestInterruptedUpLeavesNothing(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	<-began
 	requireNoProcess(t, o)
-	require.NoDirExists(t, o.Dir)
+	requireEmptyDir(t, o.Dir)
 }
 
 func TestNodesOutliveTheCommandAndDownFindsThem(t *testing.T) {
@@ -224,6 +224,13 @@ func TestDownCleansUpAfterUpWasKilled(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, existed)
 	require.Equal(t, 2, stopped)
+}
+
+func requireEmptyDir(t *testing.T, dir string) {
+	t.Helper()
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Empty(t, files)
 }
 
 func mustProcesses(t *testing.T, l layout) []process {

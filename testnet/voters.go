@@ -4,7 +4,9 @@ package testnet
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,25 +26,35 @@ func checkVoters(voters, nodes int) error {
 	return nil
 }
 
-// configure writes config to every node's config.toml. It creates the identities of the first nodes, and lists them there as the voters.
-func (l layout) configure(p plan, voters int, config string) error {
-	if voters == 0 && config == "" {
-		return nil
+// configText returns a config.toml with the given settings and voters. It creates the voters' identities if they have none.
+func (l layout) configText(voters []planned, config string) (string, error) {
+	if len(voters) == 0 {
+		return config, nil
 	}
 	var ids []string
-	for _, n := range p.Nodes[:voters] {
-		key, err := node.MakeIdentity(filepath.Join(l.home(n.Name), node.DefaultConfig(node.ProfileLocal).Node.IdentityFile))
+	for _, n := range voters {
+		file := filepath.Join(l.home(n.Name), node.DefaultConfig(node.ProfileLocal).Node.IdentityFile)
+		key, err := node.LoadIdentity(file)
+		if errors.Is(err, os.ErrNotExist) {
+			key, err = node.MakeIdentity(file)
+		}
 		if err != nil {
-			return err
+			return "", err
 		}
 		id, err := peer.IDFromPrivateKey(key)
 		if err != nil {
-			return err
+			return "", err
 		}
 		ids = append(ids, strconv.Quote(id.String()))
 	}
-	if voters > 0 {
-		config = "consensus.voters = [" + strings.Join(ids, ", ") + "]\n" + config
+	return "consensus.voters = [" + strings.Join(ids, ", ") + "]\n" + config, nil
+}
+
+// configure writes config to every node's config.toml, and lists the first nodes there as the voters.
+func (l layout) configure(p plan, voters int, config string) error {
+	config, err := l.configText(p.Nodes[:voters], config)
+	if err != nil || config == "" {
+		return err
 	}
 	for _, n := range p.Nodes {
 		paths, err := node.HomePaths(l.home(n.Name))

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // cellScript returns a [[work.program]] that runs a shell script with the start of its cell in $start.
@@ -131,39 +130,4 @@ echo "{\"nonce\":$start}"`))
 	require.Equal(t, []api.Range{{Start: 0, End: 1}}, j.Failed)
 	require.Len(t, j.Found, 4)
 	require.Equal(t, 3, runs())
-}
-
-func TestCompatReleasedNodeIgnoresExecJobs(t *testing.T) {
-	t.Parallel()
-	released := testbin.Release(t, "0.1")
-	n := upMixed(t, released, released)
-	n.restartWithConfig("n2", cellScript("echo", "10m", `echo "{\"nonce\":$start}"`))
-	id := strings.TrimSpace(n.cli("n2", "work", "submit", "--quiet", "--program", "echo", "--range", "0:8"))
-	j := n.jobWhere("n2", id, "the job to be done", func(j api.Job) bool { return j.State == api.JobDone })
-	require.Len(t, j.Found, 8)
-
-	old := n.using(released)
-	n.poll(n.within(2*soon), "the released node to hold the end record", func() (any, bool) {
-		keys := old.cli("n1", "state", "ls", "work/", "--json")
-		return keys, strings.Contains(keys, id+"/end")
-	})
-	require.NotContains(t, old.cli("n1", "work", "ls", "--json"), id)
-}
-
-func TestCompatReleasedWorkerRunsRangesButNoLists(t *testing.T) {
-	t.Parallel()
-	released := testbin.Release(t, "0.2")
-	n := upMixed(t, released, currentBinary(t))
-	config := cellScript("p", "10m", `echo "$start" >>ran; echo "{\"nonce\":$start}"`)
-	n.using(released).restartWithConfig("n1", config)
-	n.restartWithConfig("n2", config)
-	list := filepath.Join(t.TempDir(), "list")
-	require.NoError(t, os.WriteFile(list, []byte(strings.Repeat("item\n", 8)), 0o600))
-	require.Len(t, strings.Fields(n.cli("n2", "work", "submit", "--program", "p", "--input", list, "--wait", "--quiet")), 8)
-
-	n.cli("n2", "work", "submit", "--name", "both", "--program", "p", "--range", "100:101", "--verify", "2")
-	n.jobWhere("n2", "both", "both workers to agree", func(j api.Job) bool { return j.State == api.JobDone })
-	ran, err := os.ReadFile(filepath.Join(n.l.home("n1"), "ran"))
-	require.NoError(t, err)
-	require.Equal(t, "100\n", string(ran))
 }

@@ -2,6 +2,8 @@
 // containers has an address on each of their bridges, and these must not push its real address out of a bounded list.
 //
 // The package serves the other packages of this module. Its functions are safe for concurrent use, and do not modify their arguments.
+//
+// Not a supported API: it may change in any release.
 package addrrank
 
 import (

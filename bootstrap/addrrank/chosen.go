@@ -18,7 +18,7 @@ const NoAddress = "none"
 const maxPublished = 64
 
 // Chosen returns a node's address, followed by at most one of the other IP family. published is the value of its key
-// node.ip. If that names none of the advertised addresses, as with releases before 0.4, the result is a guess that is
+// node.ip. If that names none of the advertised addresses, as in a description stored before release 0.4, the result is a guess that is
 // the same on every node.
 func Chosen(advertised []ma.Multiaddr, published string) []netip.Addr {
 	if published == NoAddress {

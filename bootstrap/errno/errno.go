@@ -2,6 +2,8 @@
 //
 // On Windows, constants such as syscall.ECONNREFUSED have values that Go has made up. The system reports other codes, so errors.Is
 // never finds those constants in its errors.
+//
+// Not a supported API: it may change in any release.
 package errno
 
 import (

@@ -1,5 +1,7 @@
 // Package hostopts holds the libp2p options that the host of a node and that of a subscription share. They let a host connect
 // although its clock is wrong or its network has long been down, and bound what it remembers about peers.
+//
+// Not a supported API: it may change in any release.
 package hostopts
 
 import (
@@ -9,16 +11,14 @@ import (
 	webrtc "github.com/libp2p/go-libp2p/p2p/transport/webrtc"
 	"github.com/libp2p/go-libp2p/p2p/transport/websocket"
 	webtransport "github.com/libp2p/go-libp2p/p2p/transport/webtransport"
-	"github.com/multiformats/go-multiaddr"
 )
 
 // Config holds what differs between hosts. The zero value dials TCP and QUIC.
 type Config struct {
 	// TCP is the constructor of the TCP transport, as for libp2p.Transport. If it is nil, libp2p's own is used.
 	TCP any
-	// AvoidsTCP reports whether TCP is known to fail at the IP address of addr, so that QUIC goes first. It is called
-	// concurrently, and may be nil.
-	AvoidsTCP func(addr multiaddr.Multiaddr) bool
+	// Failures holds the addresses to dial last. It may be nil.
+	Failures *Failures
 	// DialsBrowserAddrs adds the transports of browsers, whose addresses are then dialled after the others.
 	DialsBrowserAddrs bool
 }

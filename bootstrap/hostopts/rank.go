@@ -26,29 +26,26 @@ const (
 	relayDelay = 100 * time.Millisecond
 )
 
-// fallbackDelay is how long the addresses wait that serve only if all others fail: those for browsers, and TCP where it is known
-// to fail (guess).
+// fallbackDelay is how long the addresses wait that serve only if all others fail: those for browsers, and those that have failed
+// lately. It ends when the other dials have failed (guess).
 const fallbackDelay = 2 * time.Second
 
 // rank is the network.DialRanker of a host.
-func (c Config) rank(list []multiaddr.Multiaddr) (ranked []network.AddrDelay) {
-	usual := slices.DeleteFunc(slices.Clone(list), isForBrowsers)
-	if c.AvoidsTCP != nil && slices.ContainsFunc(usual, c.AvoidsTCP) {
-		ranked = swarm.DefaultDialRanker(usual)
-		for i := range ranked {
-			if has(ranked[i].Addr, multiaddr.P_TCP) && !isCircuit(ranked[i].Addr) {
-				ranked[i].Delay += fallbackDelay
-			}
-		}
-	} else {
-		ranked = rankNearbyFirst(usual)
-	}
+func (c Config) rank(list []multiaddr.Multiaddr) []network.AddrDelay {
+	failed := c.Failures.Recent()
+	var usual []multiaddr.Multiaddr
+	var last []network.AddrDelay
 	for _, addr := range list {
-		if c.DialsBrowserAddrs && isForBrowsers(addr) {
-			ranked = append(ranked, network.AddrDelay{Addr: addr, Delay: fallbackDelay}) // it ends when the other dials have failed
+		hasFailed := slices.ContainsFunc(failed, func(f multiaddr.Multiaddr) bool { return sharesPath(addr, f) })
+		switch {
+		case isForBrowsers(addr) && !c.DialsBrowserAddrs:
+		case isForBrowsers(addr), hasFailed:
+			last = append(last, network.AddrDelay{Addr: addr, Delay: fallbackDelay})
+		default:
+			usual = append(usual, addr)
 		}
 	}
-	return ranked
+	return append(rankNearbyFirst(usual), last...)
 }
 
 func has(addr multiaddr.Multiaddr, protocol int) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -70,10 +71,22 @@ func dialOrder(cfg Config, list []multiaddr.Multiaddr) (order []multiaddr.Multia
 	return order
 }
 
-func TestQUICGoesFirstWhereTCPIsAvoided(t *testing.T) {
-	list := bothTransports("10.0.0.2")
-	avoids := Config{AvoidsTCP: func(multiaddr.Multiaddr) bool { return true }}
-	require.Equal(t, []multiaddr.Multiaddr{list[1], list[0]}, dialOrder(avoids, list))
+func TestTransportThatFailedLastIsDialledLastForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := Config{Failures: new(Failures)}
+		list, elsewhere := bothTransports("10.0.0.2"), bothTransports("10.0.0.3")
+		quicFirst := []multiaddr.Multiaddr{list[1], list[0]}
+		cfg.Failures.add(multiaddr.StringCast("/ip4/10.0.0.2/tcp/50123"))
+		require.Equal(t, quicFirst, dialOrder(cfg, list))
+		require.Equal(t, elsewhere, dialOrder(cfg, elsewhere))
+
+		cfg.Failures.add(list[1])
+		require.Equal(t, list, dialOrder(cfg, list), "both have failed")
+
+		cfg.Failures.add(list[0])
+		time.Sleep(failureTTL)
+		require.Equal(t, list, dialOrder(cfg, list))
+	})
 }
 
 func TestAddressesForBrowsersAreDialledLastOrNever(t *testing.T) {

@@ -38,7 +38,7 @@ func transports(newTCP any) (libp2p.Option, error) {
 	muxer.MeasureRTTInterval = measureRTT
 	return libp2p.ChainOptions(
 		libp2p.Transport(newTCP),
-		libp2p.Transport(quic.NewTransport, quic.WithTLSIdentityOption(template)),
+		libp2p.Transport(newQUIC, quic.WithTLSIdentityOption(template)),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Security(libp2ptls.ID, libp2ptls.New),
 		libp2p.Muxer(yamux.ID, &muxer),

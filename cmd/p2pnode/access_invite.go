@@ -49,7 +49,7 @@ It cannot change the access list. For a proxy, a laptop or a browser, use --read
 					return a.writeJSON(created)
 				}
 				if a.printf("%s\n", created.Token); !a.quiet {
-					fmt.Fprintf(c.ErrOrStderr(), "invite %s expires in %s; on the new machine, run: p2pnode run --invite TOKEN\n", created.ID, span(expires))
+					fmt.Fprintf(c.ErrOrStderr(), "invite %s expires in %s; save it in a file on the new machine, and run: p2pnode run --invite @FILE\n", created.ID, span(expires))
 				}
 				return nil
 			})

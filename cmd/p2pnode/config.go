@@ -34,6 +34,15 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, config
 	})
 }
 
+// loadForRun is like loadLayers, and also checks what only a start requires.
+func (a *app) loadForRun(file string, flags *pflag.FlagSet) (node.Config, config.Layers, error) {
+	cfg, from, err := a.loadLayers(file, flags)
+	if err == nil {
+		err = config.CheckTickets(&cfg, flags)
+	}
+	return cfg, from, err
+}
+
 // testnetFlags returns the flags that the testnet passes to the node that --node names, or none without --node.
 func (a *app) testnetFlags() (*pflag.FlagSet, error) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

@@ -30,7 +30,7 @@ The command changes nothing and opens no port, so it can run beside the node. It
 			case len(args) == 1 && args[0] == "":
 				return usageError("FILE is empty")
 			}
-			cfg, from, err := a.loadLayers(firstOf(append(args, file)...), c.Flags())
+			cfg, from, err := a.loadForRun(firstOf(append(args, file)...), c.Flags())
 			if err == nil {
 				err = checkFiles(&cfg)
 			}

@@ -3,6 +3,7 @@ package main
 // This file opens the files that commands read.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,6 +63,17 @@ func readError(name string, err error) error {
 		return node.NewError(node.CodeBadUsage, err, plain(named.Error()), "")
 	}
 	return node.NewError(node.CodeBadUsage, err, plain(name+": "+err.Error()), "")
+}
+
+// uploadError names the file in the error of a request that has sent it, if the file is the cause. The node does not know the name.
+func uploadError(name string, err error) error {
+	if errors.As(err, new(*fs.PathError)) {
+		return readError(name, err)
+	}
+	if refusal := cmp.Or(answerWithCode(err, node.CodeBadExport), answerWithCode(err, node.CodeBadBackup)); refusal != nil {
+		refusal.Detail = name + ": " + refusal.Detail
+	}
+	return err
 }
 
 // readToken returns the token in a file, without white space around it, or "" if path is "". Its errors never quote the content.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,10 +137,23 @@ func TestTablesLineUp(t *testing.T) {
 		{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zofLgRt", Direction: "in", Transport: "tcp", Path: "relay", Since: api.Time{Time: now}},
 	}, false, now))
 	require.Equal(t, ""+
-		"PEER       NAME  DIR  TRANSPORT  PATH    RTT   MESH          AGENT          AGE\n"+
-		"12D3…fmSx  n2    out  quic-v1    direct  11ms  main,members  p2pnode/0.4.0  3h00m\n"+
-		"12D3…LgRt  -     in   tcp        relay   -     -             -              now\n"+
+		"PEER       NAME  DIR  TRANSPORT  PATH    RTT   MESH          AGENT          AGE    TREES\n"+
+		"12D3…fmSx  n2    out  quic-v1    direct  11ms  main,members  p2pnode/0.4.0  3h00m  -\n"+
+		"12D3…LgRt  -     in   tcp        relay   -     -             -              now    -\n"+
 		"2 peers (1 direct, 1 relayed)\n", out.String())
+}
+
+func TestPeersShowHowTheTreesUseEachConnection(t *testing.T) {
+	var out bytes.Buffer
+	a := &app{out: &out, err: &out}
+	peers := []api.Peer{{ID: "ordinary"}, {ID: "near", Shortcut: true}, {ID: "relayed", Avoided: true}, {ID: "both", Shortcut: true, Avoided: true}}
+	require.NoError(t, a.showPeers(peers, true, time.Now()))
+	lastColumn := map[string]string{}
+	for _, line := range strings.Split(out.String(), "\n")[:1+len(peers)] {
+		cells := strings.Fields(line)
+		lastColumn[cells[0]] = cells[len(cells)-1]
+	}
+	require.Equal(t, map[string]string{"PEER": "TREES", "ordinary": "-", "near": "shortcut", "relayed": "avoided", "both": "avoided"}, lastColumn)
 }
 
 func TestControlCharactersInMemberFieldsAreEscaped(t *testing.T) {

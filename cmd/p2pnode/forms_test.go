@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -220,5 +221,39 @@ func TestASignalEndsACommandThatWaitsForInput(t *testing.T) {
 		require.ErrorIs(t, root.ExecuteContext(ctx), context.Canceled, line)
 		require.NoError(t, w.Close())
 		cancel()
+	}
+}
+
+func TestErrorsOfALargeConfigurationAreShort(t *testing.T) {
+	numbered := func(format string, n int) string {
+		var b strings.Builder
+		for i := range n {
+			fmt.Fprintf(&b, format, i)
+		}
+		return b.String()
+	}
+	long := strings.Repeat("x", 1<<20)
+	for want, file := range map[string]string{
+		`"service.tag" (8000 times)`:      numbered("[[service]]\nname = 's%d'\ntag = ['a']\n", 8000),
+		"8000 settings are invalid":       numbered("[[service]]\nname = 's%d'\nport = 'http'\n", 8000),
+		"another id (7999 times)":         numbered("[[service]]\nname = 'web'\nport = 1%04d\n", 8000),
+		`"KEY9" and 99990 more`:           numbered("KEY%d = 1\n", 100_000),
+		"node.tags has more than 512":     "[node.tags]\n" + numbered("tag%d = 1\n", 100_000),
+		"xx', oops, 'xx":                  "[network]\ntopics = ['" + long + "', oops, '" + long + "']",
+		"maximum of 10000 levels":         "a = " + strings.Repeat("[", 100_000),
+		"unknown key \"xxx":               long + " = 1",
+		"put the value in quotes":         "profile = " + long,
+		"the line is not UTF-8":           "# " + long + "\xf6" + long,
+		"network.max_peers must be":       "network.max_peers = '" + long + "'",
+		"log.level = ":                    "log.level = '" + long + "'",
+		"the limit is 1024":               "network.bootstrap = ['/" + long + "']",
+		"config.toml:3: key name":         "[node]\nname = 'a'\nname = 'b'",
+		"config.toml: unreadable content": "a\x00=\x001\x00",
+	} {
+		_, _, err := load(t, file, nil)
+		require.Error(t, err, want)
+		e := explain(err, &app{})
+		require.Less(t, len(e.Detail+e.Hint), 2<<10, want)
+		require.Contains(t, e.Detail+e.Hint, want)
 	}
 }

@@ -55,7 +55,7 @@ func TestEveryCommandAcceptsTheSharedSpellings(t *testing.T) {
 }
 
 // notWalked matches the commands that start or stop processes, change the node's files, take long, or print a shell script.
-var notWalked = regexp.MustCompile(`^p2pnode (run|stop|init|ui|netcheck|testnet|sim|completion|help|lock run|debug|state allow-rollback)\b`)
+var notWalked = regexp.MustCompile(`^p2pnode (run|stop|init|ui|netcheck|testnet|sim|completion|help|lock run|debug)\b`)
 
 // firstOutput collects a command's output, and ends a stream after its first line.
 type firstOutput struct {

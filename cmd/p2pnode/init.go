@@ -107,6 +107,11 @@ func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 	if madeConfig {
 		made = append(made, paths.Config)
 	}
+	if service, _ := servicePaths(); madeConfig && paths.Config == service.Config {
+		if err := shareWithGroupOf(service.Data, paths.Config); err != nil {
+			return node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot let the service read its configuration: %v", err), "")
+		}
+	}
 	cfg, err := a.loadConfig(paths.Config, nil)
 	if err != nil {
 		return err
@@ -209,7 +214,8 @@ func moveAside(file string, now time.Time) ([]string, error) {
 	return []string{backup}, nil
 }
 
-// writeNew atomically creates file unless it exists, and reports whether it did.
+// writeNew atomically creates file unless it exists, and reports whether it did. Only the owner can read it, because users
+// add invites and passwords to it.
 func writeNew(file, text string) (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot write the configuration: %v", err), "choose another directory with --home")
@@ -217,7 +223,7 @@ func writeNew(file, text string) (bool, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return fail(err)
 	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return false, nil
 	}

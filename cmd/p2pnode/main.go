@@ -13,7 +13,10 @@ import (
 	"syscall"
 )
 
-func main() { os.Exit(execute(os.Args[1:])) }
+func main() {
+	hideSecretArguments()
+	os.Exit(execute(os.Args[1:]))
+}
 
 // execute runs one command line and returns its exit code. The first SIGINT, SIGTERM or SIGHUP cancels the command's
 // context with a *signalError as the cause. A second SIGINT or SIGTERM exits immediately.

@@ -130,7 +130,7 @@ type memberFilter struct {
 	tags   []string
 }
 
-// list returns the selected members. It matches tags itself, because older nodes accept only one tag.
+// list returns the selected members.
 func (f memberFilter) list(ctx context.Context, node *api.Client) ([]api.Member, error) {
 	members, err := node.Members(ctx, api.MemberFilter{Status: f.status})
 	return slices.DeleteFunc(members, func(m api.Member) bool { return !m.HasTags(f.tags...) }), err

@@ -34,7 +34,11 @@ func (a *app) peersCommand() *cobra.Command {
 		c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 		return c
 	}
-	ls := flags(&cobra.Command{Use: "ls", Short: "List the connected peers", Args: exactArgs(), RunE: run})
+	ls := flags(&cobra.Command{
+		Use: "ls", Short: "List the connected peers", Args: exactArgs(), RunE: run,
+		Long: `List the connected peers. RTT is from a ping of the last 15 s. The command waits up to 2.5 s for the replies; to see the RTT of a
+slower peer, repeat it.`,
+	})
 	peers := parent("peers", "List, connect and disconnect peers", ls, a.peersConnectCommand(), a.peersDisconnectCommand())
 	peers.RunE = run
 	return flags(peers)
@@ -121,7 +125,7 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 		}
 		return nil
 	}
-	t := a.table("PEER", "NAME", "DIR", "TRANSPORT", "PATH", "RTT", "MESH", "AGENT", "AGE")
+	t := a.table("PEER", "NAME", "DIR", "TRANSPORT", "PATH", "RTT", "MESH", "AGENT", "AGE", "TREES")
 	relayed := 0
 	for _, p := range peers {
 		if p.Path == "relay" {
@@ -132,7 +136,7 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 			rtt = span(seconds(*p.RTTSeconds))
 		}
 		t.row(a.id(p.ID, full), cell(p.Name, 20), p.Direction, p.Transport, p.Path, rtt,
-			cell(strings.Join(p.Mesh, ","), 30), cell(p.Agent, 24), age(p.Since.Time, now))
+			cell(strings.Join(p.Mesh, ","), 30), cell(p.Agent, 24), age(p.Since.Time, now), useByTrees(p))
 	}
 	if len(peers) > 0 {
 		if err := t.write(); err != nil {
@@ -141,6 +145,16 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 	}
 	a.printf("%s (%d direct, %d relayed)\n", count(len(peers), "peer"), len(peers)-relayed, relayed)
 	return nil
+}
+
+func useByTrees(p api.Peer) string {
+	switch {
+	case p.Avoided:
+		return "avoided"
+	case p.Shortcut:
+		return "shortcut"
+	}
+	return none
 }
 
 // id formats a peer ID for a table, abbreviated unless full is set.

@@ -55,13 +55,44 @@ The subcommands 'set', 'del' and 'ls' are also named 'put', 'rm' or 'delete', an
 
 ## File formats
 
-Configurations, token files, PEM files, block headers, exports and proofs can be UTF-8, UTF-16 or UTF-32, with or without a byte
-order mark, with any line ends and blank lines, and gzipped. Values and payloads that you store or send are never converted.
+Text files can be UTF-8, or UTF-16 with a byte order mark as Windows writes it, with any line ends. Save other text as UTF-8.
+Exports and backups can also be gzipped. Values and payloads that you store or send are never converted.
 
 | File | Also accepted |
 |---|---|
-| export, proof | JSON keys in any order, and objects indented as 'jq' prints them |
+| export, backup, proof | JSON keys in any order, and objects indented as 'jq' prints them |
 | block header | '0x', quotes, white space between digits, or the JSON-RPC reply of bitcoind to 'getblockheader HASH false' |
+
+## Limits of inputs
+
+The size of a text file is that in UTF-8, with one byte for each line end.
+
+| Input | Limit |
+|---|---|
+| 'config.toml' | 8 MiB, and 512 keys in a table |
+| 'identity.key' | 4 KiB |
+| invite file, cookie file of bitcoind | 64 KiB |
+| link file | 256 KiB |
+| PEM file, file of a client token | 1 MiB |
+| file of 'api.token_file' | 16 MiB |
+| block header file | 8 KiB |
+| list of a job | 8 MiB, in 100,000 items of 16 KiB |
+| payload of a job, an event, a log record or a query | 16 KiB |
+| key, and its value | 256 bytes, and 64 KiB |
+| file of 'state apply' | 32 MiB, and 100,000 keys with those that '--prune' deletes |
+| keys of 'state del --prefix' | 100,000 |
+| proof | 256 KiB |
+| line of an export or a backup | 4 MiB, or 128 MiB with the updates of an owner |
+| other data in an export | 1,000 lines or 32 MiB in a row |
+| keys that are imported or restored | 'state.max_memory'; the file itself may be larger |
+| log in a backup | 640 MiB |
+| nesting of JSON and TOML files | 10,000 levels |
+| HTTP body of a transaction | 80 MiB, and 100,000 keys |
+| HTTP body of a job | 48 MiB and 128 KiB |
+| HTTP body of a service, or in the Consul API | 64 KiB |
+| HTTP body of a gauge | 1 KiB |
+| HTTP body of a lock | 128 bytes |
+| other JSON bodies | 1 MiB, nested only as in the OpenAPI document |
 
 ## Files
 

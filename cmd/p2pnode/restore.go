@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 
 	"github.com/spf13/cobra"
 
@@ -39,11 +37,8 @@ The exit code is 5 if a part was not restored. Fix the cause and repeat the comm
 				}
 				defer in.Close()
 				report, err := client.Restore(ctx, in, o)
-				if errors.As(err, new(*fs.PathError)) {
-					return readError(name, err)
-				}
 				if err != nil {
-					return err
+					return uploadError(name, err)
 				}
 				return a.showRestore(name, report)
 			})

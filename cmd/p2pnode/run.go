@@ -28,15 +28,15 @@ leaving and exits. A second SIGINT or SIGTERM stops it immediately. For a node w
 'p2pnode stop --restarting'.
 
 Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
-A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, if mDNS
-is enabled, finds one on the local network.
+A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, with
+--network, finds the one of that name on the local network. Unknown peers on the Internet need an invite, or --open.
 
 The line "ready" means that the node accepts commands. It also appears if the node cannot join its network, and a warning with the
 cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			a.ownsFiles = true
-			return a.run(c.Context(), func() (node.Config, config.Layers, error) { return a.loadLayers(file, c.Flags()) }, newList)
+			return a.run(c.Context(), func() (node.Config, config.Layers, error) { return a.loadForRun(file, c.Flags()) }, newList)
 		},
 	}
 	c.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")

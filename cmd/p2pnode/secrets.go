@@ -1,9 +1,12 @@
 package main
 
-// This file keeps the secrets of a mistyped command line out of error messages, which end up in logs and bug reports.
+// This file keeps the secrets of a command line out of the process list, and out of error messages, which end up in logs and bug reports.
 
 import (
+	"os"
 	"regexp"
+	"strings"
+	"unsafe"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 	"github.com/p2pnode/p2pnode/node"
@@ -11,6 +14,18 @@ import (
 
 // secretPattern matches an invite or a token of the API.
 var secretPattern = regexp.MustCompile(`(?i)(p2pinv1_|p2papi_)[\w-]{8,}`)
+
+// hideSecretArguments overwrites each argument from its first secret on, and leaves a copy of the original in os.Args. On Unix,
+// the strings of os.Args are the memory that ps shows to all users.
+func hideSecretArguments() {
+	for i, arg := range os.Args {
+		if match := secretPattern.FindStringSubmatchIndex(arg); match != nil {
+			os.Args[i] = strings.Clone(arg)
+			secret := unsafe.Slice(unsafe.StringData(arg), len(arg))[match[3]:]
+			copy(secret, strings.Repeat("x", len(secret)))
+		}
+	}
+}
 
 // hideSecrets replaces the secrets that e quotes. If an invite was given in the wrong place, it names the right one.
 func hideSecrets(e *node.Error) {

@@ -21,3 +21,15 @@ func becomeOwner(dir string) error {
 	}
 	return syscall.Setuid(int(owner.Uid))
 }
+
+// shareWithGroupOf lets the group of dir read file. It does nothing if dir does not exist.
+func shareWithGroupOf(dir, file string) error {
+	var owner syscall.Stat_t
+	if syscall.Stat(dir, &owner) != nil {
+		return nil
+	}
+	if err := os.Chown(file, -1, int(owner.Gid)); err != nil {
+		return err
+	}
+	return os.Chmod(file, 0o640)
+}

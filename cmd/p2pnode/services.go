@@ -120,7 +120,7 @@ func (a *app) registerService(ctx context.Context, d service.Definition) error {
 		}
 		return usageError("%s %s: %s", firstOf(renamed[e.Field], "--"+strings.ReplaceAll(e.Field, "_", "-")), e.Value, e.Want)
 	}
-	var ttl string // a node of release 0.3 rejects the field
+	var ttl string
 	if d.CheckTTL != 0 {
 		ttl = d.CheckTTL.String()
 	}

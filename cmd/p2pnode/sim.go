@@ -19,7 +19,7 @@ const simModels = `Models:
   push       in each round, every node that has the update sends it to --fanout random nodes
   pull       in each round, every node asks --fanout random nodes for it
   push-pull  both in one call
-  p2pnode    this program's protocol: rumors are forwarded at once to --fanout peers, and anti-entropy repairs losses;
+  p2pnode    this program's protocol: each node has --fanout + 1 peers, changes travel along trees, and syncs repair losses;
              it uses --latency instead of --interval, and takes seconds for each run of a large network
 
 No node needs to run. The same flags always give the same output. The models compare protocols and settings; they do not

@@ -21,7 +21,7 @@ func runSim(ctx context.Context, out io.Writer, args ...string) error {
 
 // The test runs the command that the page shows. With -update it rewrites the plot.
 func TestPlotInTheDocsIsWhatTheCommandWrites(t *testing.T) {
-	docs := filepath.Join("..", "..", "docs", "internals")
+	docs := filepath.Join("..", "..", "docs")
 	page, err := os.ReadFile(filepath.Join(docs, "simulator.md"))
 	require.NoError(t, err)
 	command := regexp.MustCompile(`p2pnode (sim .* -o) simulator\.svg\n`).FindSubmatch(page)

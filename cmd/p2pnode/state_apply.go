@@ -20,7 +20,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
-var applyLimits = fmt.Sprintf("%s keys and %s", group(replica.MaxTxnKeys), size(api.MaxTxnBytes))
+// maxKeyFile limits the file of "state apply", in bytes. It is half of the largest quota.
+const maxKeyFile = 32 << 20
+
+var applyLimits = fmt.Sprintf("%s keys and %s", group(replica.MaxTxnKeys), size(maxKeyFile))
 
 func (a *app) stateApplyCommand() *cobra.Command {
 	var o api.WriteOptions
@@ -38,7 +41,7 @@ The format is detected from the content:
   consul  the output of 'consul kv export'; if its keys already begin with --prefix, that is not added again
 
 The file is compared with this node's copy only; use 'p2pnode lock run' if several nodes may apply files at the same time. One
-write can have up to ` + applyLimits + `, within the node's quota. 'p2pnode state export --format' is the inverse.`,
+file can have up to ` + applyLimits + `, within the node's quota. 'p2pnode state export --format' is the inverse.`,
 		Example: `  p2pnode state apply app.env --prefix app/
   p2pnode state apply app.json --prefix app/ --prune --dry-run
   consul kv export | p2pnode state apply -`,
@@ -96,12 +99,12 @@ func (a *app) readKeyFile(ctx context.Context, path string, o kvfile.Options) (f
 		return file, "", readError(name, err)
 	}
 	defer in.Close()
-	text, err := input.ReadAll(in, api.MaxTxnBytes)
+	text, err := input.ReadAll(in, maxKeyFile)
 	if err == nil {
 		file, err = kvfile.Parse(text, o)
 	}
 	if errors.Is(err, input.ErrTooLarge) || errors.Is(err, kvfile.ErrTooManyKeys) {
-		return file, "", node.NewError(node.CodeValueTooLarge, err, plain(name)+" is too large: one write can have up to "+applyLimits,
+		return file, "", node.NewError(node.CodeValueTooLarge, err, plain(name)+" is too large: a file can have up to "+applyLimits,
 			"nothing was written; split the file by prefix")
 	}
 	return file, plain(name), readError(name, err)

@@ -10,7 +10,7 @@ import (
 
 func (a *app) stateDelCommand() *cobra.Command {
 	var o api.WriteOptions
-	var version uint64
+	var condition writeCondition
 	var prefix string
 	var dryRun bool
 	c := &cobra.Command{
@@ -32,10 +32,12 @@ covers the keys that this node knows at that moment. It is not an error if there
 				return exactArgs("KEY")(c, args)
 			case c.Flags().Changed("if-version"):
 				return usageError("--prefix and --if-version are mutually exclusive")
+			case c.Flags().Changed("if-match"):
+				return usageError("--prefix and --if-match are mutually exclusive")
 			}
 			return exactArgs()(c, args)
 		},
-		RunE: func(c *cobra.Command, args []string) (err error) {
+		RunE: func(c *cobra.Command, args []string) error {
 			if err := checkWait(o.Wait); err != nil {
 				return err
 			}
@@ -45,7 +47,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 				}
 				return a.deletePrefix(c.Context(), prefix, o, dryRun)
 			}
-			if o.IfVersion, err = ifVersion(c.Flags(), version, false); err != nil {
+			if err := condition.apply(c.Flags(), &o); err != nil {
 				return err
 			}
 			return a.write(c.Context(), o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
@@ -65,7 +67,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 	}
 	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "delete all keys that begin with this text")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --prefix, list the keys instead of deleting them")
-	c.Flags().Uint64Var(&version, "if-version", 0, "delete only if the key is at this version")
+	condition.addFlags(c.Flags(), "delete")
 	c.Flags().StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	return c
 }

@@ -131,6 +131,7 @@ func (a *app) verifyExport(ctx context.Context, in io.Reader, name, network stri
 	if network != "" && r.Head.Network != network {
 		return node.NewError(node.CodeNotVerified, nil, fmt.Sprintf("%s is an export of network %s, not %s", plain(name), plain(r.Head.Network), network), "")
 	}
+	r.Options.Keep = func(_, _ string) bool { return false }
 	sum := exportSummary{Schema: "p2pnode.verified-export/v1", Network: r.Head.Network, Topics: map[string]int{}}
 	for ctx.Err() == nil {
 		s, err := r.Next()

@@ -77,7 +77,7 @@ func (a *app) showVersions(ctx context.Context, versions api.Versions, who *name
 func (a *app) stateRevertCommand() *cobra.Command {
 	var o api.WriteOptions
 	var ttl duration
-	var version uint64
+	var condition writeCondition
 	c := &cobra.Command{
 		Use:   "revert KEY VERSION",
 		Short: "Restore an earlier value of a key",
@@ -92,7 +92,7 @@ does not remove any version from the history.`,
 			if err != nil || to == 0 {
 				return usageError("VERSION %q: must be a positive integer", args[1])
 			}
-			if o.IfVersion, err = ifVersion(c.Flags(), version, false); err != nil {
+			if err := condition.apply(c.Flags(), &o); err != nil {
 				return err
 			}
 			o.TTL = ttl.d
@@ -107,7 +107,7 @@ does not remove any version from the history.`,
 	}
 	f := c.Flags()
 	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
-	f.Uint64Var(&version, "if-version", 0, "write only if the key is at this version")
+	condition.addFlags(f, "write")
 	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	return c
 }

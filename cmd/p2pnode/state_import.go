@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -58,11 +56,8 @@ The exit code is 5 if a line was not imported. With exit code 0 or 5, everything
 				} else {
 					report, err = node.Import(ctx, in, o.DryRun)
 				}
-				if unread := (*fs.PathError)(nil); errors.As(err, &unread) {
-					return usageError("%v", unread)
-				}
 				if err != nil {
-					return err
+					return uploadError(name, err)
 				}
 				return a.showImport(name, report)
 			})

@@ -37,6 +37,9 @@ unless --user-keys is given.`,
 				o.Prefix = args[0]
 			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+				if a.quiet && !a.json {
+					node = node.WithoutValues()
+				}
 				entries, err := listEntries(ctx, node, o)
 				if err != nil {
 					return err

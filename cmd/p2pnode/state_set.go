@@ -23,15 +23,15 @@ func (a *app) stateSetCommand() *cobra.Command {
 	var o api.WriteOptions
 	var file string
 	var ttl duration
-	var version uint64
-	var absent bool
+	var condition writeCondition
 	c := &cobra.Command{
 		Use:   "set KEY VALUE|-",
 		Short: "Set a key",
 		Long: `Set a key to a value. Use - to read the value from standard input, or --file to read it from a file; the bytes are stored as is.
 
 The command returns once this node has stored the change, which then replicates in the background. Use --wait to wait for other
-members. --if-version and --if-absent are checked against this node's copy only; they do not provide consensus.
+members. Conditions are checked against this node's copy only; they do not provide consensus. Concurrent writes on two nodes can
+have the same version, so use --if-match to replace only the value that you have read.
 
 Keys that begin with ~/ belong to this node, and no other node can write them. Quote such a key, as in '~/role', so that the shell
 does not expand the ~. The same ownership applies under work/, where jobs are stored. All other keys are shared.`,
@@ -44,11 +44,11 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 			}
 			return exactArgs("KEY", "VALUE")(c, args)
 		},
-		RunE: func(c *cobra.Command, args []string) (err error) {
+		RunE: func(c *cobra.Command, args []string) error {
 			if err := checkWait(o.Wait); err != nil {
 				return err
 			}
-			if o.IfVersion, err = ifVersion(c.Flags(), version, absent); err != nil {
+			if err := condition.apply(c.Flags(), &o); err != nil {
 				return err
 			}
 			value, err := a.readInput(c.Context(), append(args[1:], "")[0], file, "value", wire.MaxValue, "store the data elsewhere and set the key to its hash")
@@ -72,8 +72,8 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 	f := c.Flags()
 	f.Var((*nonEmpty)(&file), "file", "read the value from this file")
 	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
-	f.Uint64Var(&version, "if-version", 0, "write only if the key is at this version")
-	f.BoolVar(&absent, "if-absent", false, "write only if the key does not exist")
+	condition.addFlags(f, "write")
+	f.BoolVar(&condition.absent, "if-absent", false, "write only if the key does not exist")
 	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have stored the change: a number, or all")
 	f.StringVar(&o.ContentType, "content-type", "", "media type stored with the value (default: text/plain for text)")
 	return c

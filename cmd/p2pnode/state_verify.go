@@ -46,7 +46,11 @@ The exit code is 5 if verification fails or a requirement is not met, and 2 if t
 				return readError(name, err)
 			}
 			defer in.Close()
-			text := bufio.NewReader(input.NewReader(in))
+			unpacked, err := input.Gunzip(in)
+			if err != nil {
+				return readError(name, err)
+			}
+			text := bufio.NewReader(input.NewReader(unpacked))
 			if api.IsBackup(text) {
 				if want.owner != "" || want.topic != "" {
 					return usageError("%s is a backup: --owner and --topic apply only to a proof", plain(name))

@@ -116,7 +116,7 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	}
 	line("gossip", "%s, %s, %s", count(s.Peers, "peer"), count(s.Gossip.MeshPeers, "mesh link"), count(s.Gossip.Topics, "topic"))
 	for _, t := range s.Topics {
-		if t.Topic != wire.Members && t.GossipTopic != "" { // an older node does not report it
+		if t.Topic != wire.Members {
 			line("pubsub topic", "%s", plain(t.GossipTopic))
 		}
 	}
@@ -127,9 +127,7 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		line("state "+plain(t.Topic), "%s, %s, %s, digest %s, agrees with %d of %s",
 			count(t.Keys, "key"), count(t.Tombstones, "tombstone"), size(t.Bytes), shortHash(t.Digest), t.Agree, count(t.Of, "neighbour"))
 	}
-	if s.Memory.LimitBytes > 0 { // an older node does not report it
-		line("memory", "%s of %s (state.max_memory)", size(s.Memory.UsedBytes), size(s.Memory.LimitBytes))
-	}
+	line("memory", "%s of %s (state.max_memory)", size(s.Memory.UsedBytes), size(s.Memory.LimitBytes))
 	if s.ClockOffset != nil {
 		line("clock", "%s relative to the median of the neighbours", offset(s.ClockOffset))
 	}

@@ -22,6 +22,9 @@ func (a *app) testnetUpCommand(o *testnet.Options) *cobra.Command {
 		Short: "Start N nodes and wait until they converge",
 		Long: `Start N nodes as separate processes on free loopback ports, and wait until all of them hold the same state.
 
+A testnet that is stopped, as after a reboot, is resumed with its data and settings, and without its faults. It keeps its number of
+nodes, unless -n is higher. Only 'p2pnode testnet down' erases a testnet.
+
 To run another command against one of them, pass --node nX or --node NAME/nX.
 
 --set writes a key of config.toml for all nodes, such as --set state.max_memory=1GiB --set network.topics=main,logs. The testnet
@@ -32,6 +35,9 @@ itself chooses the profile, the names and the addresses.`,
 			var err error
 			if o.Config, err = testnetConfig(assignments, o.Voters); err != nil {
 				return err
+			}
+			if stopped, err := testnet.List(*o); err == nil && len(stopped) > 0 && !c.Flags().Changed("nodes") {
+				n = len(stopped)
 			}
 			r, err := testnet.Up(c.Context(), a.testnetOptions(o), n)
 			if err != nil {

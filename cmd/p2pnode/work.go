@@ -57,6 +57,12 @@ type foundLine struct {
 	Value json.RawMessage `json:"value,omitempty"` // of an exec job
 }
 
+// awaitJob is follow for --wait, which outlasts a restart of the node.
+func (a *app) awaitJob(ctx context.Context, id string) error {
+	a.reconnect = true
+	return a.watching(ctx, func(ctx context.Context, c *api.Client) error { return a.follow(ctx, c, id) })
+}
+
 // follow shows a job's progress until it ends, and then its result. The returned error reflects the job's outcome.
 func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	p := progress{app: a}
@@ -92,6 +98,7 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 			return err
 		}
 	}
+	a.warnOfDisputes(ctx, job, &names{node: c})
 	return a.finish(job)
 }
 
@@ -125,7 +132,8 @@ func (a *app) endError(j api.Job) error {
 	case api.JobUnknown:
 		return node.NewError(node.CodeBadJob, nil, lacksKind(j), "ask a node that has the kind, such as the submitter")
 	case api.JobCanceled:
-		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled", "")
+		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled with "+leftOf(j)+" left",
+			"to continue it, run 'work retry' on the submitter; to list what is left: "+a.next("work", "results", j.ID, "--failed"))
 	case api.JobFailed:
 		hint := "see " + a.next("work", "show", j.ID)
 		if j.Exec != nil {

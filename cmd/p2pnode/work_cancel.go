@@ -16,7 +16,9 @@ func (a *app) workCancelCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel JOB",
 		Short: "Cancel a job that this node submitted",
-		Args:  exactArgs("JOB"),
+		Long: `Cancel a job that this node submitted. Its running programs are interrupted. The job keeps its results until 'work rm',
+'work results --failed' lists what is left, and 'work retry' continues it.`,
+		Args: exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
 				if err := a.confirm("cancel job " + plain(args[0]) + "?"); err != nil {
@@ -35,7 +37,7 @@ func (a *app) workCancelCommand() *cobra.Command {
 					a.note("nothing to cancel: the job has already ended")
 					a.showEnd(j)
 				default:
-					a.printf("%s cancelled with %s of %s nonces searched\n", j.ID, group(uint64(j.Done)), group(uint64(j.Total)))
+					a.printf("%s cancelled with %s of %s %s\n", j.ID, group(uint64(j.Done)), group(uint64(j.Total)), doneUnitOf(j))
 				}
 				return nil
 			})

@@ -3,6 +3,7 @@ package main
 // This file holds what the work commands do differently for exec jobs.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -106,14 +107,16 @@ func resultText(f api.Found) string {
 }
 
 // showExec adds the lines of an exec job to work show.
-func showExec(ctx context.Context, e *api.JobExec, who *names, line func(name, format string, args ...any)) {
+func showExec(ctx context.Context, j api.Job, who *names, line func(name, format string, args ...any)) {
+	e := j.Exec
 	line("program", "%s, each cell on %s", plain(e.Program), count(e.Verify, "worker"))
 	if e.Disputed > 0 {
-		line("disputed", "workers reported different results for %s", count(e.Disputed, "cell"))
+		line("disputed", "%s", disputesOf(ctx, j, who))
 	}
-	if e.Attempts > 0 { // an older node reports no policy
-		line("attempts", "%d, with a backoff of %v", e.Attempts, seconds(e.BackoffSeconds))
+	if e.Split {
+		line("split", "%s", splitText)
 	}
+	line("attempts", "%d, with a backoff of %v", e.Attempts, seconds(e.BackoffSeconds))
 	if e.Retries > 0 {
 		line("retried", "%s", count(int(e.Retries), "time"))
 	}
@@ -128,6 +131,39 @@ func showExec(ctx context.Context, e *api.JobExec, who *names, line func(name, f
 	for _, text := range stderrLines(e.Stderr) {
 		line("stderr", "%s", text)
 	}
+}
+
+const splitText = "groups of workers confirmed their own results and contradicted each other, so the results are a mixture"
+
+// disputesOf describes the cells for which workers have reported different results.
+func disputesOf(ctx context.Context, j api.Job, who *names) string {
+	text := "workers reported different results for " + count(j.Exec.Disputed, cellUnitOf(j))
+	if len(j.Exec.Outvoted) > 0 {
+		text += "; outvoted: " + firstWorkers(ctx, j.Exec.Outvoted, who)
+	}
+	return text
+}
+
+func (a *app) warnOfDisputes(ctx context.Context, j api.Job, who *names) {
+	if j.Exec != nil && j.Exec.Disputed > 0 {
+		a.warn(disputesOf(ctx, j, who), "check that all workers have the same version of the program, and that it is deterministic")
+	}
+}
+
+func cellUnitOf(j api.Job) string {
+	if hasList(j) {
+		return "item"
+	}
+	return "cell"
+}
+
+// leftOf counts the cells or items that a failed or cancelled job has not completed.
+func leftOf(j api.Job) string {
+	left := cmp.Or(uint64(j.LeftCells), uint64(len(j.Failed))) // a node of release 0.7 reports only the latter
+	if hasList(j) {
+		left = uint64(j.Total - j.Done)
+	}
+	return group(left) + " of " + count(int(j.Cells), cellUnitOf(j))
 }
 
 // stderrLines returns the lines of a program's standard error, safe for a terminal.
@@ -152,14 +188,14 @@ func runError(e *api.JobExec) string {
 // failureOf explains why a job has failed.
 func failureOf(j api.Job) string {
 	if j.Exec == nil {
-		return "several workers died while searching the same part of its range"
+		return leftOf(j) + " could not be completed: several workers died while searching the same part of its range"
+	}
+	if j.Exec.Split {
+		return splitText
 	}
 	cause := firstOf(runError(j.Exec), "workers died while the program was running")
 	if j.Exec.Error == "" && j.Exec.Disputed > 0 {
 		cause = "workers reported different results, and no other worker can decide between them"
 	}
-	if hasList(j) {
-		return fmt.Sprintf("%s of %s could not be completed: %s", group(uint64(j.Total-j.Done)), count(j.Exec.Items, "item"), cause)
-	}
-	return fmt.Sprintf("%d of %s cells could not be completed: %s", len(j.Failed), group(uint64(j.Cells)), cause)
+	return leftOf(j) + " could not be completed: " + cause
 }

@@ -24,6 +24,13 @@ func unitOf(j api.Job) string {
 	return "nonce"
 }
 
+func doneUnitOf(j api.Job) string {
+	if hasList(j) {
+		return "items completed"
+	}
+	return "nonces searched"
+}
+
 // readList returns the text of the file that --input names, once it has checked the items.
 func (a *app) readList(ctx context.Context, path string) (string, error) {
 	in, name, err := a.open(ctx, path)

@@ -9,9 +9,21 @@ import (
 )
 
 func (a *app) workPauseCommand() *cobra.Command {
-	return a.holdCommand("pause", "Pause this node's work on a job",
+	var drain bool
+	c := a.holdCommand("pause", "Pause this node's work on a job",
 		`Other workers go on, and the cells that this node has finished still count. The job stays paused across restarts, until
-'work resume'.`, (*api.Client).PauseJob)
+'work resume'.
+
+Running programs are interrupted. With --drain the node starts no further ones, and pauses when the running ones have ended.
+That wait has no default --timeout, and Ctrl-C leaves the node working.`,
+		func(c *api.Client, ctx context.Context, job string) (api.Job, error) {
+			if drain {
+				return c.DrainJob(ctx, job)
+			}
+			return c.PauseJob(ctx, job)
+		})
+	c.Flags().BoolVar(&drain, "drain", false, "let the running programs finish first")
+	return c
 }
 
 func (a *app) workRefuseCommand() *cobra.Command {
@@ -34,7 +46,11 @@ func (a *app) holdCommand(verb, short, more string, do func(*api.Client, context
 		Example: "  p2pnode work " + verb + " genesis",
 		Args:    exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+			limit := requestTimeout
+			if drain, _ := c.Flags().GetBool("drain"); drain { // only pause has the flag
+				limit = 0
+			}
+			return a.talk(c.Context(), limit, func(ctx context.Context, node *api.Client) error {
 				j, err := do(node, ctx, args[0])
 				switch {
 				case err != nil:

@@ -12,9 +12,11 @@ func (a *app) workRetryCommand() *cobra.Command {
 	var wait bool
 	c := &cobra.Command{
 		Use:   "retry JOB",
-		Short: "Run the failed cells of a job again",
-		Long: `Run the failed cells or items of a job again, each with its full number of attempts. The job keeps its ID and its results.
-Run this on the submitter, once a job with --program has failed. For a job that is done, it does nothing.`,
+		Short: "Continue a job that has failed or was cancelled",
+		Long: `Continue a job that was cancelled, or a job with --program that has failed. Run this on the submitter. The cells or items that
+are left run again, each with its full number of attempts. For a job that is done, the command does nothing.
+
+The job keeps its ID and its results. Only if groups of workers have contradicted each other under --verify, it starts over.`,
 		Example: `  p2pnode work retry thumbnails
   p2pnode work retry thumbnails --wait >outputs.txt`,
 		Args: exactArgs("JOB"),
@@ -28,7 +30,7 @@ Run this on the submitter, once a job with --program has failed. For a job that 
 			case err != nil:
 				return err
 			case wait:
-				return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error { return a.follow(ctx, node, job.ID) })
+				return a.awaitJob(c.Context(), job.ID)
 			case a.json:
 				return a.writeJSON(job)
 			case a.quiet:

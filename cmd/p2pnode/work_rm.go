@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -39,13 +40,14 @@ To keep this node from working on another node's job, use 'work refuse'.`,
 	return c
 }
 
-func (a *app) removeJob(ctx context.Context, node *api.Client, job api.Job) error {
+func (a *app) removeJob(ctx context.Context, c *api.Client, job api.Job) error {
 	if !job.Ended() {
-		if _, err := node.CancelJob(ctx, job.ID); err != nil {
+		_, err := c.CancelJob(ctx, job.ID)
+		if err != nil && answerWithCode(err, node.CodeQuotaExceeded) == nil { // results that are removed need no room
 			return err
 		}
 	}
-	job, err := node.RemoveJob(ctx, job.ID)
+	job, err := c.RemoveJob(ctx, job.ID)
 	switch {
 	case err != nil:
 		return err

@@ -55,13 +55,11 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		return nil
 	}
 	if j.Exec != nil {
-		showExec(ctx, j.Exec, who, line)
+		showExec(ctx, j, who, line)
 	} else {
 		line("target", "%s", plain(j.Target))
 	}
-	if j.Priority > 0 { // an older node reports neither the priority nor the proof
-		line("priority", "%d", j.Priority)
-	}
+	line("priority", "%d", j.Priority)
 	if j.Proof != "" && j.Exec == nil {
 		line("proof", "%s", proofText(j.Proof))
 	}
@@ -84,15 +82,33 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("map", "[%s]", rangeMap(j, width-len("map        [] ")))
 		line("", "%s", mapLegend)
 	}
-	for _, r := range j.Failed {
-		if hasList(j) {
-			line("given up", "line %s", r.End)
-			continue
+	if j.Exec != nil {
+		for _, r := range j.Exec.Running {
+			line("runs", "%s on %s", partText(r.Range, r.Line, r.Item), who.of(ctx, r.Worker))
 		}
-		line("given up", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))
 	}
+	a.showUnfinished(j, line)
 	for _, f := range j.Found {
 		line("found", "%s  by %s", resultText(f), who.of(ctx, f.Worker))
 	}
 	return nil
+}
+
+// showUnfinished adds the cells that a job has given up, and all that an ended one has left.
+func (a *app) showUnfinished(j api.Job, line func(name, format string, args ...any)) {
+	if hasList(j) {
+		for _, r := range j.Failed {
+			line("given up", "line %s", r.End)
+		}
+	} else {
+		for _, r := range merged(j.Failed) {
+			line("given up", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))
+		}
+	}
+	if j.LeftCells > 0 {
+		line("left", "%s; see %s", leftOf(j), a.next("work", "results", j.ID, "--failed"))
+	}
+	for _, r := range j.Left {
+		line("left", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))
+	}
 }

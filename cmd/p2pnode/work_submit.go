@@ -36,7 +36,8 @@ it comes from the header. The work of a failed or partitioned node is reassigned
 
 ` + execHelp + `
 
-With --wait, print the result when the job ends. The exit code is 0, or 4 if --stop is first and no nonce meets the target.`,
+With --wait, print the result when the job ends, also if the node restarts meanwhile. The exit code is 0, or 4 if --stop is first
+and no nonce meets the target.`,
 		Example: `  p2pnode work submit --payload @header.hex --wait
   p2pnode work submit --payload @header.hex --range 0:1000000000 --stop all --priority 5 --name first-billion
   p2pnode work submit --program render --range 0:240 --chunk 10 --verify 2
@@ -108,7 +109,7 @@ func (a *app) submit(ctx context.Context, spec api.JobSpec, wait bool) error {
 		return err
 	}
 	if wait {
-		return a.talk(ctx, 0, func(ctx context.Context, c *api.Client) error { return a.follow(ctx, c, job.ID) })
+		return a.awaitJob(ctx, job.ID)
 	}
 	switch {
 	case a.json:

@@ -20,10 +20,10 @@ var (
 func TestTheVectorsOfTheProtocol(t *testing.T) {
 	protocol, err := os.ReadFile("../PROTOCOL.md")
 	require.NoError(t, err)
-	for _, encoded := range [][]byte{EncodeEntry(vectorGauges), vectorMessage.Encode()} {
+	for _, encoded := range [][]byte{encodeEntry(vectorGauges), vectorMessage.Encode()} {
 		require.True(t, slices.Contains(strings.Fields(string(protocol)), hex.EncodeToString(encoded)), "PROTOCOL.md lacks the vector %x", encoded)
 	}
-	gauges, err := DecodeEntry(EncodeEntry(vectorGauges))
+	gauges, err := DecodeEntry(encodeEntry(vectorGauges))
 	require.NoError(t, err)
 	require.Equal(t, vectorGauges, gauges)
 	m, err := DecodeMessage(vectorMessage.Encode())
@@ -33,22 +33,22 @@ func TestTheVectorsOfTheProtocol(t *testing.T) {
 
 func TestMalformedEntries(t *testing.T) {
 	var many []Gauge
-	for i := range MaxGauges + 1 {
+	for i := range maxGauges + 1 {
 		many = append(many, Gauge{Name: fmt.Sprintf("g%02d", i)})
 	}
-	_, err := DecodeEntry(EncodeEntry(many[1:]))
+	_, err := DecodeEntry(encodeEntry(many[1:]))
 	require.NoError(t, err)
 	for name, entry := range map[string][]byte{
-		"too many":     EncodeEntry(many),
-		"truncated":    EncodeEntry(vectorGauges)[:20],
+		"too many":     encodeEntry(many),
+		"truncated":    encodeEntry(vectorGauges)[:20],
 		"unknown kind": {1, 'a', 3},
-		"no name":      EncodeEntry([]Gauge{{}}),
-		"bad name":     EncodeEntry([]Gauge{{Name: "\x1b[2J"}}),
-		"built-in":     EncodeEntry([]Gauge{{Name: Members}}),
-		"repeated":     EncodeEntry([]Gauge{{Name: "a"}, {Name: "a"}}),
-		"unsorted":     EncodeEntry([]Gauge{{Name: "b"}, {Name: "a"}}),
-		"NaN":          EncodeEntry([]Gauge{{Name: "a", Value: math.NaN()}}),
-		"too large":    EncodeEntry([]Gauge{{Name: "a", Value: -2 * MaxValue}}),
+		"no name":      encodeEntry([]Gauge{{}}),
+		"bad name":     encodeEntry([]Gauge{{Name: "\x1b[2J"}}),
+		"built-in":     encodeEntry([]Gauge{{Name: Members}}),
+		"repeated":     encodeEntry([]Gauge{{Name: "a"}, {Name: "a"}}),
+		"unsorted":     encodeEntry([]Gauge{{Name: "b"}, {Name: "a"}}),
+		"NaN":          encodeEntry([]Gauge{{Name: "a", Value: math.NaN()}}),
+		"too large":    encodeEntry([]Gauge{{Name: "a", Value: -2 * MaxValue}}),
 	} {
 		_, err := DecodeEntry(entry)
 		require.ErrorIs(t, err, ErrMalformed, name)
@@ -74,14 +74,14 @@ func TestMalformedMessages(t *testing.T) {
 }
 
 func FuzzDecodeEntry(f *testing.F) {
-	f.Add(EncodeEntry(vectorGauges))
+	f.Add(encodeEntry(vectorGauges))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		gauges, err := DecodeEntry(b)
 		if err != nil {
 			require.ErrorIs(t, err, ErrMalformed)
 			return
 		}
-		require.Equal(t, string(b), string(EncodeEntry(gauges)))
+		require.Equal(t, string(b), string(encodeEntry(gauges)))
 		for _, g := range gauges {
 			require.NoError(t, g.Validate())
 		}

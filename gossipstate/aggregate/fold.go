@@ -30,8 +30,8 @@ func (m Member) Gauge(name string) (Gauge, bool) {
 	return m.Gauges[i], true
 }
 
-// Matches reports whether the member has all of the tags, with these values.
-func (m Member) Matches(tags map[string]string) bool {
+// matches reports whether the member has all of the tags, with these values.
+func (m Member) matches(tags map[string]string) bool {
 	for name, want := range tags {
 		if value, ok := m.Tags[name]; !ok || value != want {
 			return false
@@ -67,7 +67,7 @@ type Group struct {
 func Fold(members []Member, name string, tags map[string]string) Summary {
 	var s Summary
 	for _, m := range members {
-		if g, ok := m.Gauge(name); ok && !g.Estimated && m.Matches(tags) {
+		if g, ok := m.Gauge(name); ok && !g.Estimated && m.matches(tags) {
 			s.Samples = append(s.Samples, Sample{m.ID, g.Value})
 		}
 	}

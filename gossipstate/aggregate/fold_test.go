@@ -126,7 +126,7 @@ func TestReporterSchedule(t *testing.T) {
 	require.Len(t, r.Expire(expiry.Add(-time.Millisecond)).Gauges(), 3)
 	require.Len(t, r.Expire(expiry).Gauges(), 2)
 
-	for i := range MaxGauges - 3 {
+	for i := range maxGauges - 3 {
 		r = set(t, r, Gauge{Name: fmt.Sprint(i)})
 	}
 	_, err := set(t, r, Gauge{Name: "b", Value: 1}).Set(Gauge{Name: "new"})
@@ -139,7 +139,7 @@ func TestARecoveredEntryDoesNotUndoPendingChanges(t *testing.T) {
 		for _, name := range names {
 			gauges = append(gauges, Gauge{Name: name, Value: value, Estimated: name == "valueless"})
 		}
-		return EncodeEntry(gauges)
+		return encodeEntry(gauges)
 	}
 	r := Reporter{}.Load(entry(1, "changed", "deleted", "gone", "untouched"))
 	r, _ = set(t, r, Gauge{Name: "changed", Value: 3}).Delete("deleted")

@@ -17,8 +17,8 @@ const (
 	// Members is the name of a built-in gauge that has the value 1 for every member.
 	Members = "members"
 
-	// MaxGauges is the number of gauges that one member can report (guess). An entry then has at most 2.6 KiB.
-	MaxGauges = 32
+	// maxGauges is the number of gauges that one member can report (guess). An entry then has at most 2.6 KiB.
+	maxGauges = 32
 	// MaxEstimated is the number of names that a network estimates (guess). A push-sum message then has at most 1.6 KiB.
 	MaxEstimated = 16
 	// MaxValue is the largest magnitude of a value. It keeps every sum finite.
@@ -28,7 +28,7 @@ const (
 var (
 	// ErrInvalid is wrapped by the errors for a value, a time to live or a query that cannot be used.
 	ErrInvalid = errors.New("invalid argument")
-	// ErrTooMany is wrapped by the errors for exceeding MaxGauges or MaxEstimated.
+	// ErrTooMany is wrapped by the errors for exceeding maxGauges or MaxEstimated.
 	ErrTooMany = errors.New("too many gauges")
 	// ErrMalformed is wrapped by the errors of the decoders.
 	ErrMalformed = errors.New("malformed aggregate data")
@@ -67,8 +67,8 @@ const (
 	kindEstimated = 2
 )
 
-// EncodeEntry returns the value of Key for valid gauges that are sorted by name. It returns nil for no gauges.
-func EncodeEntry(gauges []Gauge) []byte {
+// encodeEntry returns the value of Key for valid gauges that are sorted by name. It returns nil for no gauges.
+func encodeEntry(gauges []Gauge) []byte {
 	var b []byte
 	for _, g := range gauges {
 		if b = appendName(b, g.Name); g.Estimated {
@@ -93,7 +93,7 @@ func DecodeEntry(entry []byte) ([]Gauge, error) {
 		default:
 			r.fail("unknown kind of gauge")
 		}
-		if !within(g.Value, MaxValue) || len(gauges) == MaxGauges {
+		if !within(g.Value, MaxValue) || len(gauges) == maxGauges {
 			r.fail("a value is out of range, or there are too many gauges")
 		}
 		if r.err != nil {

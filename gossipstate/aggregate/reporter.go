@@ -51,8 +51,8 @@ func (r Reporter) Set(g Gauge) (Reporter, error) {
 	if err := g.Validate(); err != nil {
 		return r, err
 	}
-	if _, ok := r.gauges[g.Name]; !ok && len(r.gauges) >= MaxGauges {
-		return r, fmt.Errorf("%w: this node already reports %d, which is the limit", ErrTooMany, MaxGauges)
+	if _, ok := r.gauges[g.Name]; !ok && len(r.gauges) >= maxGauges {
+		return r, fmt.Errorf("%w: this node already reports %d, which is the limit", ErrTooMany, maxGauges)
 	}
 	if g.Value == 0 {
 		g.Value = 0 // not -0
@@ -97,7 +97,7 @@ func (r Reporter) Load(entry []byte) Reporter {
 		}
 	}
 	for _, g := range after {
-		if _, changed := r.gauges[g.Name]; !changed && !deleted[g.Name] && !g.Estimated && len(r.gauges) < MaxGauges {
+		if _, changed := r.gauges[g.Name]; !changed && !deleted[g.Name] && !g.Estimated && len(r.gauges) < maxGauges {
 			r.gauges[g.Name] = g
 		}
 	}
@@ -107,12 +107,12 @@ func (r Reporter) Load(entry []byte) Reporter {
 
 // Pending reports whether the entry has to be published, and the earliest time for that.
 func (r Reporter) Pending() (due time.Time, ok bool) {
-	return r.next, !bytes.Equal(EncodeEntry(r.Gauges()), r.entry)
+	return r.next, !bytes.Equal(encodeEntry(r.Gauges()), r.entry)
 }
 
 // Publish returns the entry to write, or nil if Key is to be deleted, and the Reporter as it is after that write.
 func (r Reporter) Publish(now time.Time, reporters int) (Reporter, []byte) {
-	r.entry, r.next = EncodeEntry(r.Gauges()), now.Add(Interval(reporters))
+	r.entry, r.next = encodeEntry(r.Gauges()), now.Add(Interval(reporters))
 	return r, r.entry
 }
 

@@ -16,8 +16,8 @@ const (
 	maxAuthors = 2 * wire.MaxOwners
 )
 
-// ErrBadCursor means that the bytes or text are not an encoded Cursor.
-var ErrBadCursor = errors.New("not a broadcast cursor")
+// errBadCursor means that the bytes or text are not an encoded Cursor.
+var errBadCursor = errors.New("not a broadcast cursor")
 
 // Cursor is a subscriber's position in the events of every author on one topic. It is valid on any node of the network. The zero Cursor
 // precedes all events, including those that are no longer retained. A Cursor is immutable, and encodes to 48 bytes per author.
@@ -68,14 +68,14 @@ func (c Cursor) Advance(to ...ID) Cursor {
 // MarshalBinary encodes the cursor. It never fails.
 func (c Cursor) MarshalBinary() ([]byte, error) { return appendIDs([]byte{cursorFormat}, c.ids), nil }
 
-// UnmarshalBinary decodes the result of MarshalBinary. Its error wraps ErrBadCursor.
+// UnmarshalBinary decodes the result of MarshalBinary. Its error wraps errBadCursor.
 func (c *Cursor) UnmarshalBinary(data []byte) error {
 	if len(data) == 0 || data[0] != cursorFormat {
-		return fmt.Errorf("%w: unknown format", ErrBadCursor)
+		return fmt.Errorf("%w: unknown format", errBadCursor)
 	}
 	ids, err := decodeIDs(data[1:])
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrBadCursor, err)
+		return fmt.Errorf("%w: %w", errBadCursor, err)
 	}
 	c.ids = ids
 	return nil
@@ -87,11 +87,11 @@ func (c Cursor) MarshalText() ([]byte, error) {
 	return base64.RawURLEncoding.AppendEncode(nil, data), err
 }
 
-// UnmarshalText decodes the result of MarshalText. Its error wraps ErrBadCursor.
+// UnmarshalText decodes the result of MarshalText. Its error wraps errBadCursor.
 func (c *Cursor) UnmarshalText(text []byte) error {
 	data, err := base64.RawURLEncoding.AppendDecode(nil, text)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrBadCursor, err)
+		return fmt.Errorf("%w: %w", errBadCursor, err)
 	}
 	return c.UnmarshalBinary(data)
 }

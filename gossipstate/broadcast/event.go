@@ -18,17 +18,17 @@ const (
 // ErrTooManyCauses means that a causal event would have to name more than MaxCauses concurrent events.
 var ErrTooManyCauses = errors.New("a causal event would depend on more than 256 concurrent events")
 
-// PayloadError reports a payload larger than MaxPayload.
-type PayloadError struct{ Size int }
+// payloadError reports a payload larger than MaxPayload.
+type payloadError struct{ Size int }
 
-func (e *PayloadError) Error() string {
+func (e *payloadError) Error() string {
 	return fmt.Sprintf("the payload is %d bytes, the limit is %d", e.Size, MaxPayload)
 }
 
-// OrderError reports an unknown order.
-type OrderError struct{ Order string }
+// orderError reports an unknown order.
+type orderError struct{ Order string }
 
-func (e *OrderError) Error() string {
+func (e *orderError) Error() string {
 	return fmt.Sprintf("order %.40q is not supported: the valid orders are fifo and causal", e.Order)
 }
 
@@ -42,14 +42,14 @@ const (
 	Causal
 )
 
-// ParseOrder returns the order named "fifo" or "causal", or an *OrderError.
+// ParseOrder returns the order named "fifo" or "causal", or an *orderError.
 func ParseOrder(s string) (Order, error) {
 	for _, o := range []Order{FIFO, Causal} {
 		if s == o.String() {
 			return o, nil
 		}
 	}
-	return 0, &OrderError{s}
+	return 0, &orderError{s}
 }
 
 // String returns "fifo" or "causal".
@@ -92,13 +92,13 @@ type Message struct {
 	Tags    Selector // the members that should act on the event; it is delivered to all
 }
 
-// Check returns a *gossipstate.NameError, an *OrderError, a *PayloadError or ErrBadSelector if m cannot be sent.
+// Check returns a *gossipstate.NameError, an *orderError, a *payloadError or ErrBadSelector if m cannot be sent.
 func (m *Message) Check() error {
 	switch {
 	case m.Order > Causal:
-		return &OrderError{m.Order.String()}
+		return &orderError{m.Order.String()}
 	case len(m.Payload) > MaxPayload:
-		return &PayloadError{len(m.Payload)}
+		return &payloadError{len(m.Payload)}
 	case !m.Tags.valid():
 		return ErrBadSelector
 	}

@@ -84,7 +84,7 @@ func FuzzCursor(f *testing.F) {
 		for _, decode := range []func(*Cursor, []byte) error{(*Cursor).UnmarshalText, (*Cursor).UnmarshalBinary} {
 			var first, second Cursor
 			if err := decode(&first, data); err != nil {
-				require.ErrorIs(t, err, ErrBadCursor)
+				require.ErrorIs(t, err, errBadCursor)
 				continue
 			}
 			text, err := first.MarshalText()

@@ -5,6 +5,8 @@
 // counted until it returns. That count is bounded for each function.
 //
 // The packages node, node/query, service/live and nonce/worker share it. Applications do not need it.
+//
+// Not a supported API: it may change in any release.
 package callback
 
 import (

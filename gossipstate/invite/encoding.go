@@ -9,7 +9,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -76,11 +75,14 @@ type fields struct {
 	topic string
 }
 
-// decode ignores white space and surrounding quotes. Its errors never quote the text.
-func decode(text, prefix string) (f fields, err error) {
-	text, ok := strings.CutPrefix(strings.Trim(strings.Join(strings.Fields(text), ""), `"'`), prefix)
-	if !ok || len(text) > maxText {
-		return f, fmt.Errorf("it must begin with %s and have at most %d characters", prefix, maxText)
+// decode reads the link or invite with the given prefix in pasted text. Its errors never quote the text.
+func decode(pasted, prefix string) (f fields, err error) {
+	text, err := find(pasted, prefix)
+	if err != nil {
+		return f, err
+	}
+	if len(text) > maxText {
+		return f, fmt.Errorf("it must have at most %d characters", maxText)
 	}
 	b, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	end := len(b) - checksumLen

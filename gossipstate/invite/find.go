@@ -1,6 +1,6 @@
 package invite
 
-// This file finds a link in pasted text.
+// This file finds a link or an invite in pasted text.
 
 import (
 	"bytes"
@@ -16,45 +16,49 @@ import (
 const maxPasted = 256 << 10
 
 var (
-	// wrapping matches what may interrupt a link: white space, invisible characters and quotes.
+	// wrapping matches what may interrupt them: white space, invisible characters and quotes.
 	wrapping = regexp.MustCompile(`[\s\v\x{85}\pZ\p{Cf}"']+`)
 
 	// These apply after each wrapping has become one space.
-	linkStart = regexp.MustCompile(strings.Join(strings.Split(linkPrefix, ""), " ?"))
 	base64Run = regexp.MustCompile(`^[\w -]*`)
 	wordStart = regexp.MustCompile(`^[[:alnum:]]`)
 )
 
-// findLink returns the only intact link in text.
-func findLink(text string) (link string, err error) {
+// kindOf names what begins with each prefix.
+var kindOf = map[string]string{linkPrefix: "link", tokenPrefix: "invite"}
+
+// find returns the only intact link or invite in text that begins with prefix, without that prefix.
+func find(text, prefix string) (only string, err error) {
 	if len(text) > maxPasted {
 		return "", fmt.Errorf("the text is longer than %d KiB", maxPasted>>10)
 	}
 	text = wrapping.ReplaceAllString(text, " ")
-	parts := linkStart.Split(text, -1)
+	parts := regexp.MustCompile(strings.Join(strings.Split(prefix, ""), " ?")).Split(text, -1)
 	for _, candidate := range parts[1:] {
 		found, ok := cutAtChecksum(candidate)
 		if !ok || !isWholeWords(candidate, found) {
 			continue
 		}
-		if link != "" && link != found {
-			return "", errors.New("the text holds two different links")
+		if only != "" && only != found {
+			return "", fmt.Errorf("the text holds two different %ss", kindOf[prefix])
 		}
-		link = found
+		only = found
 	}
 	switch {
-	case link != "":
-		return linkPrefix + link, nil
+	case only != "":
+		return only, nil
 	case len(parts) > 1:
 		return "", errors.New("its checksum does not match")
 	case strings.Contains(text, tokenPrefix):
 		return "", errors.New("it is an invite")
+	case strings.Contains(text, linkPrefix):
+		return "", errors.New("it is a link")
 	}
-	return "", errors.New("it must begin with " + linkPrefix)
+	return "", errors.New("it must begin with " + prefix)
 }
 
 // cutAtChecksum returns the longest start of text that encodes a body and its checksum. Only the checksum tells the
-// last line of a wrapped link from the words that follow it.
+// last line of a wrapped text from the words that follow it.
 func cutAtChecksum(text string) (encoded string, ok bool) {
 	run := strings.ReplaceAll(base64Run.FindString(text), " ", "")
 	if len(run)%4 == 1 {

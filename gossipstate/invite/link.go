@@ -46,10 +46,6 @@ func ParseLink(text string) (Link, error) {
 }
 
 func parseLink(text string) (Link, error) {
-	text, err := findLink(text)
-	if err != nil {
-		return Link{}, err
-	}
 	f, err := decode(text, linkPrefix)
 	if err != nil {
 		return Link{}, err

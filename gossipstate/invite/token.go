@@ -72,7 +72,7 @@ func (t Token) Encode() string {
 	return b.encode(tokenPrefix)
 }
 
-// Parse reads a token, ignoring white space and surrounding quotes. Errors wrap ErrMalformed and never quote the text.
+// Parse reads a token, which may be wrapped, quoted or surrounded by other text. Errors wrap ErrMalformed and never quote the text.
 func Parse(text string) (Token, error) {
 	f, err := decode(text, tokenPrefix)
 	if err != nil {

@@ -48,3 +48,22 @@ func TestRequestIsBoundToJoinerAndNetwork(t *testing.T) {
 	r.Joiner = New().Key()
 	require.False(t, r.Valid("shop"))
 }
+
+func TestTokenIsFoundInTheWholeOutputOfTheCommand(t *testing.T) {
+	token := New()
+	token.Network, token.Authorities = "shop", []peer.ID{"\x00\x01a"}
+	text := token.Encode()
+	for _, pasted := range []string{
+		"addresses in the token: 10.0.0.1:4747\n" + text + "\ninvite 0123456789ab expires in 1h; on the new machine, run: p2pnode run\n",
+		"addresses in the token: 10.0.0.1:4747\r\n" + text[:40] + "\r\n" + text[40:] + "\r\ninvite expires\r\n",
+		`{"token":"` + text + `","id":"0123456789ab"}`,
+	} {
+		found, err := Parse(pasted)
+		require.NoError(t, err)
+		require.Equal(t, token.Key(), found.Key())
+	}
+	other := New()
+	other.Network, other.Authorities = token.Network, token.Authorities
+	_, err := Parse(text + "\n" + other.Encode())
+	require.ErrorContains(t, err, "two different invites")
+}

@@ -258,7 +258,7 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 	}
 	t.clearUnlisted(m)
 	if c == swept {
-		t.sweep.tries++
+		t.sweep.tries[m]++
 	}
 	m.cause, m.probe, m.separated, m.accusedAt = c, nil, true, now
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))

@@ -13,10 +13,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ErrForged means that the beat belongs to none of the known chains with its anchor name. It is weak evidence against
+// errForged means that the beat belongs to none of the known chains with its anchor name. It is weak evidence against
 // the relaying peer: anchor names have only 4 bytes, so by chance or through an attack an honest peer may relay a beat
 // of a chain that is unknown here.
-var ErrForged = errors.New("liveness: forged beat")
+var errForged = errors.New("liveness: forged beat")
 
 // Outcome is the result of processing a beat. The zero Outcome accompanies an error.
 type Outcome uint8
@@ -42,7 +42,7 @@ func (o Outcome) String() string {
 // immediately makes a suspect or dead member alive; it never changes the status Left. Beats of this node's own identity
 // are verified and counted like any others, so that Proof reveals a duplicate identity.
 //
-// The only error is ErrForged.
+// The only error is errForged.
 func (t *Table) Beat(from wire.ID, b wire.Beat, now time.Time) (Outcome, []Transition, error) {
 	now = t.observe(now)
 	m, outcome := t.identify(from, b, now)
@@ -60,7 +60,7 @@ func (t *Table) Beat(from wire.ID, b wire.Beat, now time.Time) (Outcome, []Trans
 		t.addPending(from, b, now)
 	default:
 		t.counters.BeatsForged++
-		return 0, nil, ErrForged
+		return 0, nil, errForged
 	}
 	return outcome, nil, nil
 }

@@ -43,7 +43,7 @@ func TestBeats(t *testing.T) {
 			b := a.chain.Beat(9)
 			forge(&b)
 			_, seen, err := w.table.Beat(relay, b, w.now)
-			require.ErrorIs(t, err, ErrForged, name)
+			require.ErrorIs(t, err, errForged, name)
 			require.Empty(t, seen)
 		}
 		p, _ := w.table.Proof(a.id())
@@ -70,7 +70,7 @@ func TestBeats(t *testing.T) {
 		p, _ := w.table.Proof(a.id())
 		require.Equal(t, Proof{2, 1, 0}, p)
 		_, _, err := w.table.Beat(relay, a.chain.Beat(21), w.now)
-		require.ErrorIs(t, err, ErrForged)
+		require.ErrorIs(t, err, errForged)
 	})
 	t.Run("a newer version on the same chain keeps the index", func(t *testing.T) {
 		w := newWorld(t)
@@ -106,7 +106,7 @@ func TestHashingPerSendingPeerIsBounded(t *testing.T) {
 	forged := a.chain.Beat(4000)
 	forged.Preimage[0]++
 	_, _, err := w.table.Beat(id('x'), forged, w.now)
-	require.ErrorIs(t, err, ErrForged)
+	require.ErrorIs(t, err, errForged)
 	require.Equal(t, OverBudget, w.beat(id('x'), a.chain.Beat(97)), "96 hashes are left")
 	require.Equal(t, Fresh, w.beat(id('x'), a.chain.Beat(96)))
 	require.Equal(t, OverBudget, w.beat(id('x'), b.chain.Beat(1)))
@@ -200,7 +200,7 @@ func TestBeatsAreMatchedDespiteAnchorNameCollisions(t *testing.T) {
 			b := a.chain.Beat(k)
 			b.Preimage[3]++
 			_, _, err := w.table.Beat(relay, b, w.now)
-			require.ErrorIs(t, err, ErrForged)
+			require.ErrorIs(t, err, errForged)
 		}
 	})
 	t.Run("an owner crowded out of its name still beats to its neighbours", func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestBeatsAreMatchedDespiteAnchorNameCollisions(t *testing.T) {
 		w.digest(a)
 		require.Equal(t, uint64(1), w.table.Counters().NamesCrowded)
 		_, _, err := w.table.Beat(relay, a.chain.Beat(1), w.now)
-		require.ErrorIs(t, err, ErrForged)
+		require.ErrorIs(t, err, errForged)
 		require.Equal(t, Fresh, w.beat(a.id(), a.chain.Beat(2)))
 	})
 	t.Run("names are given back", func(t *testing.T) {
@@ -233,13 +233,13 @@ func TestBeatsAreMatchedDespiteAnchorNameCollisions(t *testing.T) {
 }
 
 func TestRelay(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.BeatBudget = 2 * BeatBytes })
+	w := newWorld(t, func(c *Config) { c.BeatBudget = 2 * beatBytes })
 	a, b, c := newActor('a', 1), newActor('b', 1), newActor('c', 1)
 	for _, x := range []*actor{a, b, c} {
 		w.digest(x)
 	}
 	w.table.NeighbourUp(id('n'), w.now)
-	relay := func() []wire.Beat { return w.table.RelayTo(id('n'), w.now) }
+	relay := func() []wire.Beat { return w.table.relayTo(id('n'), w.now) }
 	w.run(time.Second)
 	require.Empty(t, relay(), "nothing is heard yet")
 	for _, x := range []*actor{b, c, a} {
@@ -247,7 +247,7 @@ func TestRelay(t *testing.T) {
 		w.beat(id('r'), x.beat())
 	}
 	w.run(200 * time.Millisecond)
-	require.Nil(t, w.table.RelayTo(id('r'), w.now), "no neighbour")
+	require.Nil(t, w.table.relayTo(id('r'), w.now), "no neighbour")
 	require.Equal(t, []wire.Beat{a.chain.Beat(1), c.chain.Beat(1)}, relay(), "the newest first, within the budget of a second")
 	require.Empty(t, relay(), "which is spent")
 
@@ -274,7 +274,7 @@ func TestARefutationIsRelayedAtOnce(t *testing.T) {
 	require.False(t, w.table.Urgent(id('n')))
 	w.beat(a.id(), a.beat())
 	require.True(t, w.table.Urgent(id('n')))
-	require.Equal(t, []wire.Beat{a.chain.Beat(a.next - 1)}, w.table.RelayTo(id('n'), w.now))
+	require.Equal(t, []wire.Beat{a.chain.Beat(a.next - 1)}, w.table.relayTo(id('n'), w.now))
 	w.beat(a.id(), a.beat())
 	require.False(t, w.table.Urgent(id('n')), "but the next waits its turn")
 }
@@ -287,7 +287,7 @@ func TestANewNeighbourGetsEarlierRefutations(t *testing.T) {
 	w.beat(id('r'), of['a'].chain.Beat(7))
 	w.table.NeighbourUp(id('n'), w.now)
 	require.True(t, w.table.Urgent(id('n')))
-	require.Equal(t, []wire.Beat{of['a'].chain.Beat(7)}, w.table.RelayTo(id('n'), w.now), "once, and of d there is none")
+	require.Equal(t, []wire.Beat{of['a'].chain.Beat(7)}, w.table.relayTo(id('n'), w.now), "once, and of d there is none")
 	require.False(t, w.table.Urgent(id('n')))
 
 	w.accuses(of['b'])

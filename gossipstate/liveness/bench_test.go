@@ -105,7 +105,7 @@ func BenchmarkRelayTo(b *testing.B) {
 	for b.Loop() {
 		now = now.Add(interval)
 		for _, a := range watched {
-			table.RelayTo(a.id(), now)
+			table.relayTo(a.id(), now)
 		}
 	}
 }

@@ -170,7 +170,9 @@ func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 	for _, by := range []byte("efg") {
 		w.accuses(of[by], list...)
 	}
-	w.run(4 * time.Second)
+	w.run(3500 * time.Millisecond)
+	w.table.Probed(id('a'), w.table.self, Reached, w.now) // three deaths start a sweep
+	w.run(500 * time.Millisecond)
 	for _, name := range []byte(names) {
 		require.Equal(w.t, "dead", w.status(of[name]))
 		w.beat(id('e'), of[name].beat())

@@ -50,7 +50,7 @@ type Config struct {
 
 	// Trusting means that members are trusted to advertise their real addresses, as when the network has authorities or
 	// the profile is local or lan. The default is false. If it is set, a member whose port refuses connections from a
-	// whole quorum and from this node is declared dead after RefusedTimeout instead of SuspicionMin. A replica then also
+	// whole quorum and from this node is declared dead after refusedTimeout instead of SuspicionMin. A replica then also
 	// keeps a silent member for as long as shared keys depend on it.
 	Trusting bool
 }
@@ -69,7 +69,7 @@ func DefaultConfig() Config {
 // Constants shared by all nodes, and limits on the state that peers can make a table hold.
 const (
 	// MaxMembers bounds the table, and matches wire's limit on the owners of a topic. Further owners are rejected with
-	// ErrFull.
+	// errFull.
 	MaxMembers = 16_384
 	// MaxSources bounds the number of peers whose hash budget or connection is tracked at one time.
 	MaxSources = 1024
@@ -84,9 +84,9 @@ const (
 	ReanchorLeft = 64
 	// MissedBeats is the number of intervals for which any member may be silent.
 	MissedBeats = 3
-	// RefusedTimeout replaces SuspicionMin when Trusting is set and a redial was refused, which shows that no process
+	// refusedTimeout replaces SuspicionMin when Trusting is set and a redial was refused, which shows that no process
 	// holds the port. It leaves time for beats that are still in flight.
-	RefusedTimeout = 200 * time.Millisecond
+	refusedTimeout = 200 * time.Millisecond
 	// MaxQuorum is the number of accusers needed to declare a member dead, if the network has that many. One accuser
 	// may be wrong, and two may have the same operator.
 	MaxQuorum = 3
@@ -114,17 +114,17 @@ const (
 	// applies twice if a partition heals during the wait. Among 1,000 simulated nodes, all refutations arrive within 10
 	// to 20 s.
 	MaxCatchUp = 30 * time.Second
-	// RelayFanout is the number of neighbours to which this node relays a member's beat per background period. If every
+	// relayFanout is the number of neighbours to which this node relays a member's beat per background period. If every
 	// receiver relays, a beat reaches 94 % of a random graph: the share r solves r = 1 - exp(-3 r).
-	RelayFanout = 3
+	relayFanout = 3
 	// BackgroundMin is the shortest background period.
 	BackgroundMin = 5 * time.Second
-	// BeatBytes is the most that one relayed beat adds to a frame. It is one byte less in the first quarter of the
+	// beatBytes is the most that one relayed beat adds to a frame. It is one byte less in the first quarter of the
 	// longest chain.
-	BeatBytes = 29
-	// RenewalBytes is what a node sends when another node renews a chain of maximum length: a rumor of 440 B to seven
+	beatBytes = 29
+	// renewalBytes is what a node sends when another node renews a chain of maximum length: a rumor of 440 B to seven
 	// peers (simulated).
-	RenewalBytes = 3100
+	renewalBytes = 3100
 
 	maxStrikes        = 8           // premature accusations within Probation after which an accuser is ignored
 	idleCheckInterval = time.Second // how often dead members are checked for enough accusers, and silent ones that others monitor
@@ -177,13 +177,13 @@ func (c *Config) sleepGap() time.Duration { return min(max(c.BeatInterval*3/2, m
 // BeatBudget up to 900 members; beyond that, renewals exceed it.
 func (c *Config) relayBudget(members int) int {
 	life := time.Duration(c.longestChain()) * c.BeatInterval
-	renewals := int(time.Duration(members) * RenewalBytes * time.Second / life)
+	renewals := int(time.Duration(members) * renewalBytes * time.Second / life)
 	return c.BeatBudget - min(renewals, c.BeatBudget/4)
 }
 
-// backgroundPeriod returns the time that relayBudget needs to send one beat of each of that many members to RelayFanout
+// backgroundPeriod returns the time that relayBudget needs to send one beat of each of that many members to relayFanout
 // neighbours. With a shorter period most beats would be relayed only once, and would reach fewer than half of the
 // members.
 func (c *Config) backgroundPeriod(members int) time.Duration {
-	return max(BackgroundMin, time.Duration(members)*RelayFanout*BeatBytes*time.Second/time.Duration(c.relayBudget(members)))
+	return max(BackgroundMin, time.Duration(members)*relayFanout*beatBytes*time.Second/time.Duration(c.relayBudget(members)))
 }

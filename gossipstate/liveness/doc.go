@@ -65,7 +65,7 @@
 // time is therefore never declared dead, however long the accusation and its refutation take to spread.
 //
 // If a quorum reports that the member's port refuses connections, the timeout is one beat interval shorter. If members
-// are trusted (Config.Trusting) and this node's own dial is refused too, the timeout is only RefusedTimeout. Without
+// are trusted (Config.Trusting) and this node's own dial is refused too, the timeout is only refusedTimeout. Without
 // that dial, three malicious accusers could repeatedly have any member declared dead until its next beat.
 //
 // A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that has been
@@ -126,7 +126,7 @@
 //     (TestOwnAccusations)
 //  12. The suspicion timeout is SuspicionMin plus one beat interval, and at least 3 intervals. Without the added
 //     interval, a pause of 4 s can end in a false death. (TestVerdicts)
-//  13. RefusedTimeout applies only if this node's own dial is refused too. (TestFastPathNeedsALocalRefusal)
+//  13. refusedTimeout applies only if this node's own dial is refused too. (TestFastPathNeedsALocalRefusal)
 //  14. New accusers alone form no quorum for Probation. (TestVerdicts)
 //  15. An accuser with 8 premature accusations within Probation is ignored for Probation.
 //     (TestPrematureAccusersAreIgnored; sim: false accusers)
@@ -146,5 +146,7 @@
 //
 // Rules 17 to 21 matter in large networks, where a refutation can wait behind hundreds of digests. Each prevents false
 // deaths that were seen among 1,000 simulated nodes; runs with up to 200 nodes have not needed them. A refused port is
-// exempt from rules 17, 19 and 20, and RefusedTimeout from rule 18.
+// exempt from rules 17, 19 and 20, and refusedTimeout from rule 18.
+//
+// Not a supported API: it may change in any release.
 package liveness

@@ -44,7 +44,7 @@ func FuzzBeat(f *testing.F) {
 			w.now = w.now.Add(time.Duration(binary.BigEndian.Uint16(data[6:])) * time.Millisecond)
 			before := w.proofs()
 			outcome, _, err := w.table.Beat(id("abr"[data[0]%3]), b, w.now)
-			require.True(t, err == nil && outcome != 0 || errors.Is(err, ErrForged) && outcome == 0)
+			require.True(t, err == nil && outcome != 0 || errors.Is(err, errForged) && outcome == 0)
 			after := w.proofs()
 			for i := range before {
 				fresh := outcome == Fresh && i == int(data[1]%4)
@@ -57,7 +57,7 @@ func FuzzBeat(f *testing.F) {
 				require.NotEqual(t, Fresh, outcome)
 			}
 			w.table.Tick(w.now)
-			for _, relayed := range w.table.RelayTo(id('a'), w.now) {
+			for _, relayed := range w.table.relayTo(id('a'), w.now) {
 				require.NotZero(t, relayed.Index)
 			}
 		}

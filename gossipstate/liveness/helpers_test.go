@@ -103,7 +103,7 @@ func newWorld(t require.TestingT, change ...func(*Config)) *world {
 // relayed returns the beats that a new neighbour gets immediately.
 func (w *world) relayed(to wire.ID) []wire.Beat {
 	w.table.NeighbourUp(to, w.now)
-	return w.table.RelayTo(to, w.now)
+	return w.table.relayTo(to, w.now)
 }
 
 func (w *world) digest(a *actor) {

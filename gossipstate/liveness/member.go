@@ -147,7 +147,7 @@ type member struct {
 	unrelayed   bool      // the newest beat has not been relayed yet
 	relayQueued bool      // in Table.relayQueue
 	coolingDown bool      // in Table.cooldowns
-	targets     []wire.ID // neighbours to relay its beat to, at most RelayFanout
+	targets     []wire.ID // neighbours to relay its beat to, at most relayFanout
 	beatSource  wire.ID   // the peer that delivered the newest beat
 	urgentProof Proof     // the newest proof that was sent to all neighbours as urgent
 

@@ -13,15 +13,15 @@ func (w *world) timers(d, step, late time.Duration) {
 	now := cmp.Or(w.table.woke, epoch)
 	for range d / step {
 		now = now.Add(step)
-		w.table.Woke(now.Add(-late), now)
+		w.table.wokeAt(now.Add(-late), now)
 	}
 }
 
 // starve raises the scheduling-lag allowance to its maximum. It stays there, because world.run reports no timers.
 func (w *world) starve() {
 	w.timers(time.Minute, time.Second, time.Second)
-	require.Equal(w.t, MaxGrace, w.table.Grace())
-	require.Equal(w.t, 3, w.table.Ill())
+	require.Equal(w.t, MaxGrace, w.table.currentGrace())
+	require.Equal(w.t, 3, w.table.healthScore())
 }
 
 func TestLagAllowanceFollowsTimerLateness(t *testing.T) {
@@ -35,7 +35,7 @@ func TestLagAllowanceFollowsTimerLateness(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.timers(time.Hour, c.step, c.late)
-			require.Equal(t, c.grace, w.table.Grace().Round(time.Millisecond))
+			require.Equal(t, c.grace, w.table.currentGrace().Round(time.Millisecond))
 		})
 	}
 }
@@ -45,22 +45,22 @@ func TestLagAllowanceOutlastsTheLagAtAnyTimerRate(t *testing.T) {
 		w := newWorld(t)
 		w.starve()
 		w.timers(30*time.Second, step, 0)
-		require.Greater(t, w.table.Grace(), MaxGrace/2)
+		require.Greater(t, w.table.currentGrace(), MaxGrace/2)
 		w.timers(40*time.Second, step, 0)
-		require.Zero(t, w.table.Grace())
+		require.Zero(t, w.table.currentGrace())
 	}
 }
 
 func TestLoadSurgeGivesABriefLagAllowance(t *testing.T) {
 	w := newWorld(t)
-	w.table.Surge()
-	require.Equal(t, SurgeGrace, w.table.Grace())
+	w.table.surge()
+	require.Equal(t, surgeGrace, w.table.currentGrace())
 	w.timers(25*time.Second, interval, 0)
-	require.Zero(t, w.table.Grace())
+	require.Zero(t, w.table.currentGrace())
 	w.starve()
-	starved := w.table.Grace()
-	w.table.Surge()
-	require.Equal(t, starved, w.table.Grace())
+	starved := w.table.currentGrace()
+	w.table.surge()
+	require.Equal(t, starved, w.table.currentGrace())
 }
 
 func TestAStarvedNodeProbesAndAccusesLater(t *testing.T) {
@@ -112,6 +112,6 @@ func TestStarvedNodeActsOnAClosedPortAtOnce(t *testing.T) {
 	w.starve()
 	w.down(a.id(), ConnectionLost)
 	w.down(a.id(), RedialRefused)
-	w.run(RefusedTimeout)
+	w.run(refusedTimeout)
 	require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.changes())
 }

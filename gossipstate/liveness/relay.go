@@ -33,7 +33,7 @@ func (t *Table) relayNow(m *member) {
 	}
 }
 
-// Urgent reports whether RelayTo has a refutation for the neighbour, which should not wait for this node's next beat.
+// Urgent reports whether relayTo has a refutation for the neighbour, which should not wait for this node's next beat.
 func (t *Table) Urgent(neighbour wire.ID) bool {
 	return !t.urgentSent && t.hasUrgent(t.sources[neighbour])
 }
@@ -81,15 +81,15 @@ func (t *Table) refuted() []wire.ID {
 	return slices.Concat(all[i:], all[:i])
 }
 
-// RelayTo returns the beats to relay to a neighbour now, or nil if the peer is not a neighbour. All refutations come
+// relayTo returns the beats to relay to a neighbour now, or nil if the peer is not a neighbour. All refutations come
 // first, followed by other beats, newest first, as far as the budget allows. The budget is the share of
 // Config.BeatBudget for beats; it refills over time and is shared by all neighbours.
 //
-// Each member's beat goes to at most RelayFanout neighbours per background period, and never back to its sender. That
+// Each member's beat goes to at most relayFanout neighbours per background period, and never back to its sender. That
 // reaches most members within one period and all within a few. This node's own beats and those of dead or departed
 // members are not relayed. The result has at most wire.MaxFrameBeats - 1 beats, which leaves space in the frame for
 // this node's own.
-func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
+func (t *Table) relayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 	now = t.observe(now)
 	s := t.sources[neighbour]
 	if !s.neighbour {
@@ -114,12 +114,12 @@ func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 	t.sources[neighbour] = s
 	t.updateUrgentSent()
 	t.refillCredit(now)
-	if t.credit < BeatBytes {
+	if t.credit < beatBytes {
 		t.counters.BeatsRelayed += uint64(len(beats))
 		return beats
 	}
 	for _, m := range t.relayCandidates(now) {
-		if t.credit < BeatBytes || len(beats) == wire.MaxFrameBeats-1 {
+		if t.credit < beatBytes || len(beats) == wire.MaxFrameBeats-1 {
 			break
 		}
 		i := slices.Index(m.targets, neighbour)
@@ -130,7 +130,7 @@ func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 			t.markRelayed(m)
 			t.startCooldown(m, now)
 		}
-		t.credit -= BeatBytes
+		t.credit -= beatBytes
 		beats = append(beats, m.beat())
 	}
 	t.counters.BeatsRelayed += uint64(len(beats))
@@ -226,7 +226,7 @@ func (t *Table) relayCandidates(now time.Time) []*member {
 		}
 	}
 	slices.SortFunc(near, wire.ID.Compare)
-	limit := min(max(t.cfg.BeatBudget, int(t.credit))/BeatBytes+32, 4096)
+	limit := min(max(t.cfg.BeatBudget, int(t.credit))/beatBytes+32, 4096)
 	for i := len(t.relayQueue) - 1; i >= 0 && len(t.dueList) < limit; i-- {
 		if m := t.relayQueue[i]; t.pickTargets(m, near) {
 			t.dueList = append(t.dueList, m)
@@ -239,7 +239,7 @@ func (t *Table) relayCandidates(now time.Time) []*member {
 // plus a remainder too small for a beat, because relayed beats are sent along with this node's own.
 func (t *Table) refillCredit(now time.Time) {
 	budget := float64(t.cfg.relayBudget(t.living()))
-	limit := max(budget, budget*t.cfg.BeatInterval.Seconds()+BeatBytes)
+	limit := max(budget, budget*t.cfg.BeatInterval.Seconds()+beatBytes)
 	t.credit = min(t.credit+budget*now.Sub(t.refilledAt).Seconds(), limit)
 	t.refilledAt = now
 }
@@ -253,7 +253,7 @@ func (t *Table) pickTargets(m *member, near []wire.ID) bool {
 	seed := mix(binary.BigEndian.Uint64(m.owner[:]) ^ binary.BigEndian.Uint64(t.self[:]) ^ uint64(m.verifier.index))
 	for i := range near {
 		id := near[(seed+uint64(i))%uint64(len(near))]
-		if id != m.owner && id != m.beatSource && len(m.targets) < RelayFanout {
+		if id != m.owner && id != m.beatSource && len(m.targets) < relayFanout {
 			m.targets = append(m.targets, id)
 		}
 	}

@@ -72,7 +72,7 @@ func TestRelayQueueMatchesAFullScan(t *testing.T) {
 			require.Equal(t, want, got)
 			if rapid.Bool().Draw(t, "relay") {
 				for _, name := range []byte("xyz") {
-					w.table.RelayTo(id(name), w.now)
+					w.table.relayTo(id(name), w.now)
 				}
 				for _, owner := range got {
 					if m := w.table.members[owner]; !m.unrelayed {
@@ -106,16 +106,16 @@ func relayedBytes(t *testing.T, members int, change func(*Config)) float64 {
 	for range 30 {
 		w.now = w.now.Add(w.table.cfg.BeatInterval)
 		for _, name := range neighbours {
-			beats += len(w.table.RelayTo(id(name), w.now))
+			beats += len(w.table.relayTo(id(name), w.now))
 		}
 	}
-	return float64(beats*BeatBytes) / w.now.Sub(began).Seconds()
+	return float64(beats*beatBytes) / w.now.Sub(began).Seconds()
 }
 
 func TestRenewalsAndBeatsShareTheBudget(t *testing.T) {
 	const chainLife = wire.MaxBeats * 0.7 // seconds
 	for _, members := range []int{128, 500, 900} {
-		renewals := float64(members*RenewalBytes) / chainLife
+		renewals := float64(members*renewalBytes) / chainLife
 		require.InEpsilon(t, 256, renewals+relayedBytes(t, members, func(*Config) {}), 0.03, "%d members", members)
 	}
 	require.InEpsilon(t, 192, relayedBytes(t, 3000, func(*Config) {}), 0.03, "beats keep three quarters")
@@ -128,5 +128,5 @@ func TestRelayBudgetIsUsedAtLongBeatIntervals(t *testing.T) {
 
 func TestBeatBytesIsWhatABeatAddsToAFrame(t *testing.T) {
 	frame := wire.BeatFrame{Beats: []wire.Beat{{Anchor: 1, Index: wire.MaxBeats}}}
-	require.Len(t, wire.MarshalBeatFrame(&frame), BeatBytes)
+	require.Len(t, wire.MarshalBeatFrame(&frame), beatBytes)
 }

@@ -286,7 +286,7 @@ func TestRelayedBeatsReachAllNodesWithinTheBudget(t *testing.T) {
 	s.relayedBytes = 0
 	probes := s.counters().Probes
 	s.run(time.Minute)
-	require.LessOrEqual(t, s.relayedBytes/len(s.nodes)/60, DefaultConfig().BeatBudget+BeatBytes)
+	require.LessOrEqual(t, s.relayedBytes/len(s.nodes)/60, DefaultConfig().BeatBudget+beatBytes)
 	var silence time.Duration
 	far := 0
 	for _, n := range s.nodes {

@@ -56,7 +56,7 @@ func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHe
 	if hello != nil || beats && !slices.Equal(fingerprints, s.ours) {
 		f.Fingerprints, s.ours = fingerprints, fingerprints
 	}
-	others := t.RelayTo(neighbour, now)
+	others := t.relayTo(neighbour, now)
 	replies := min(len(s.replies), wire.MaxFrameBeats-len(f.Beats)-len(others))
 	others, s.replies = append(others, s.replies[:replies]...), s.replies[replies:]
 	// Anyone can create a chain with the same anchor name as this node's. A neighbour that does not know that chain
@@ -165,13 +165,13 @@ func (t *Table) Answers(neighbour wire.ID, answers []wire.BeatAnswer, now time.T
 
 // Each delay is multiplied by a random factor between 1 and 2.
 const (
-	// SparePause is the delay before a node with several excess neighbours drops one.
-	SparePause = 3 * time.Second
-	// LastSparePause is the delay before a node drops its only excess neighbour. The dropped peer may have to find a
+	// sparePause is the delay before a node with several excess neighbours drops one.
+	sparePause = 3 * time.Second
+	// lastSparePause is the delay before a node drops its only excess neighbour. The dropped peer may have to find a
 	// replacement, so the excess moves through the network until it meets another, and each move costs as much as
 	// several seconds of a neighbour's traffic. If the neighbour targets of all nodes add up to an odd number, one
 	// excess may move forever.
-	LastSparePause = 15 * time.Second
+	lastSparePause = 15 * time.Second
 )
 
 // An inbound neighbour is one that opened the beat stream. A node keeps its oldest inbound neighbours, up to its
@@ -196,9 +196,9 @@ type Surplus struct {
 
 // Due reports whether to drop a neighbour now. spare is the number of neighbours above the target.
 func (s *Surplus) Due(spare int, now time.Time, rng *rand.Rand) bool {
-	pause := SparePause
+	pause := sparePause
 	if spare == 1 {
-		pause = LastSparePause
+		pause = lastSparePause
 	}
 	switch {
 	case spare <= 0:

@@ -142,11 +142,11 @@ func TestTheLastExcessNeighbourIsKeptLongest(t *testing.T) {
 		return s.Due(spare, now, rng)
 	}
 	require.False(t, after(0, 1))
-	require.False(t, after(LastSparePause-1, 1))
+	require.False(t, after(lastSparePause-1, 1))
 	require.True(t, after(0, 2), "a second one does not wait for the pause of the first")
 
 	require.False(t, after(0, 1))
 	require.False(t, after(time.Hour, 0))
 	require.False(t, after(time.Hour, 1), "the pause restarts")
-	require.True(t, after(2*LastSparePause, 1))
+	require.True(t, after(2*lastSparePause, 1))
 }

@@ -206,8 +206,8 @@ func (s *swarm) frame(n, peer *swarmNode, own bool) {
 	if k := uint32(s.now.Sub(n.t0) / interval); own && k > 0 {
 		beats = append(beats, n.chain.Beat(k))
 	}
-	relayed := n.table.RelayTo(peer.id, s.now)
-	s.relayedBytes += len(relayed) * BeatBytes
+	relayed := n.table.relayTo(peer.id, s.now)
+	s.relayedBytes += len(relayed) * beatBytes
 	beats = append(beats, relayed...)
 	if n.hook != nil {
 		beats = append(beats, n.hook(peer.index)...)

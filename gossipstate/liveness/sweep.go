@@ -1,63 +1,121 @@
-// This file finds members that have failed together with all their neighbours. No node misses their direct beats, and in a large
-// network their relayed beats take hours to become overdue. But the edge of such a failure is noticed. After a death, each node of a
-// trusted network therefore probes its successor in the order of IDs, and the next one if that turns out to be dead.
+// This file finds members that have failed together with all their neighbours. No node misses their direct beats, and their relayed
+// beats take a minute to become overdue among 64 members, and hours in a large network. But the edge of such a failure is noticed.
+// Each node then sweeps: it probes its successors in the order of IDs, until one answers. So every member is probed by one node.
 
 package liveness
 
 import "time"
 
+// All are guesses.
 const (
-	// sweepPeriod is the background period above which sweeps are made, and the shortest time between two of them (guess).
+	// sweepPeriod is the background period above which a single death starts a sweep in a trusted network, and the shortest time
+	// between two such sweeps.
 	sweepPeriod = 30 * time.Second
-	// sweepSpread is the fraction of the background period over which the nodes start: about 70 per second by default.
+	// sweepSpread is the fraction of the background period over which the nodes start those: about 70 per second by default.
 	sweepSpread = 32
-	// sweepTries bounds the accusations of one member in a sweep. A beat from before the failure may refute the first ones.
-	sweepTries = 3
+	// A mass failure is the death of 1/massFraction of the members within massWindow, and of at least MaxQuorum. It starts a sweep at
+	// once, and further deaths start one every massSweepGap.
+	massFraction = 16
+	massWindow   = 15 * time.Second
+	massSweepGap = 3 * time.Second
+	// sweepFor bounds such a sweep. A node that is cut off gets no quorum for the deaths that would start the next, so it does not go on
+	// to accuse all members.
+	sweepFor = 10 * time.Second
+	// sweepTries bounds the accusations of one member in a sweep. Nodes hold different beats from before the failure, and each of
+	// those may refute one. Among 64 members, three did so in a row.
+	sweepTries = 8
 )
 
 // sweep is the state of this node's search.
 type sweep struct {
-	due    time.Time // start of the next sweep; zero if none is scheduled
-	began  time.Time
-	target *member // nil unless a sweep is running
-	tries  int     // accusations of target
+	deaths      int // since deathsSince
+	deathsSince time.Time
+
+	due     time.Time // start of the next sweep; zero if none is scheduled
+	began   time.Time
+	running bool
+	mass    bool            // the sweep follows a mass failure
+	target  *member         // the member to probe, or nil
+	reached *member         // the member that has answered
+	tries   map[*member]int // accusations
 }
 
 // scheduleSweep is called when a member is declared dead.
 func (t *Table) scheduleSweep(now time.Time) {
-	if t.cfg.Trusting && t.period > sweepPeriod && t.sweep.due.IsZero() {
+	s := &t.sweep
+	if now.Sub(s.deathsSince) > massWindow {
+		s.deaths, s.deathsSince = 0, now
+	}
+	s.deaths++
+	switch {
+	case t.isMassFailure():
+		s.due = s.began.Add(massSweepGap)
+		if s.due.Before(now) {
+			s.due = now
+		}
+	case t.cfg.Trusting && t.period > sweepPeriod && s.due.IsZero():
 		jitter := time.Duration(rank(t.self, 0) % uint64(t.period/sweepSpread))
-		t.sweep.due = now.Add(max(jitter, t.sweep.began.Add(sweepPeriod).Sub(now)))
+		s.due = now.Add(max(jitter, s.began.Add(sweepPeriod).Sub(now)))
 	}
 }
 
-// advanceSweep starts, continues or ends the sweep.
+func (t *Table) isMassFailure() bool {
+	return t.sweep.deaths >= max(MaxQuorum, t.living()/massFraction)
+}
+
+// advanceSweep starts, continues or ends the sweep. It ends only after the verdicts on its suspects, because a refuted one must be
+// probed again.
 func (t *Table) advanceSweep(now time.Time) {
 	s := &t.sweep
-	switch m := s.target; {
-	case !s.due.IsZero() && !now.Before(s.due):
-		s.due, s.began = time.Time{}, now
-		t.sweepSuccessor(now)
-	case m == nil || m.status == Suspect:
-	case m.status != Alive:
-		t.sweepSuccessor(now)
-	case s.tries >= sweepTries || m.beatDue(m.verifier.index).After(s.began):
-		m.undialable = s.tries > 0
-		s.target, m.probe = nil, nil
+	if !s.due.IsZero() && !now.Before(s.due) {
+		s.due, s.began, s.reached, s.tries = time.Time{}, now, nil, map[*member]int{}
+		s.running, s.mass = true, t.isMassFailure()
+	}
+	if !s.running {
+		return
+	}
+	m, pastSuspect := t.liveSuccessor()
+	switch {
+	case s.mass && now.Sub(s.began) > sweepFor:
+		m, s.running = nil, false
+	case m == nil || t.sweepEndsAt(m):
+		m, s.running = nil, pastSuspect
+	case m != s.target:
+		t.timers.advance(m, now)
+	}
+	if s.target = m; !s.running {
+		s.reached, s.tries = nil, nil
 	}
 }
 
-// sweepSuccessor makes the next live member the target, unless its beats arrive directly or probes are known to miss it.
-func (t *Table) sweepSuccessor(now time.Time) {
-	t.sweep.target, t.sweep.tries = nil, 0
+// liveSuccessor returns the first live member after this node in the order of IDs, and whether a suspect lies before it. Only a
+// sweep after a mass failure passes suspects: the cause may also be that this node cannot dial.
+func (t *Table) liveSuccessor() (_ *member, pastSuspect bool) {
 	self, _ := t.find(t.self)
 	for i := 1; i < len(t.order); i++ {
-		if m := t.order[(self+i)%len(t.order)]; m.status == Alive || m.status == Suspect {
-			if m.arrivals == nil && !m.undialable {
-				t.sweep.target = m
-				t.timers.advance(m, now)
+		switch m := t.order[(self+i)%len(t.order)]; m.status {
+		case Alive:
+			return m, pastSuspect
+		case Suspect:
+			if pastSuspect = true; !t.sweep.mass {
+				return nil, true
 			}
-			return
 		}
 	}
+	return nil, pastSuspect
+}
+
+// sweepEndsAt reports whether m needs no probe, or no further one.
+func (t *Table) sweepEndsAt(m *member) bool {
+	s := &t.sweep
+	switch {
+	case m == s.reached, m.arrivals != nil, m.undialable:
+		return true
+	case s.tries[m] >= sweepTries || m.beatDue(m.verifier.index).After(s.began):
+		if m.undialable = s.tries[m] > 0; m == s.target {
+			m.probe = nil
+		}
+		return true
+	}
+	return false
 }

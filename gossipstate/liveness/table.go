@@ -18,11 +18,11 @@ import (
 )
 
 var (
-	// ErrFull means that the table already holds MaxMembers members.
-	ErrFull = errors.New("liveness: member table is full")
-	// ErrClockwork means that a digest has an invalid beat schedule: its beat interval or chain length is out of range,
+	// errFull means that the table already holds MaxMembers members.
+	errFull = errors.New("liveness: member table is full")
+	// errClockwork means that a digest has an invalid beat schedule: its beat interval or chain length is out of range,
 	// or its number of anchors does not match its number of strands.
-	ErrClockwork = errors.New("liveness: beat schedule out of range")
+	errClockwork = errors.New("liveness: beat schedule out of range")
 )
 
 // Table is one node's view of the members of a network. The zero Table is not usable, and a Table is not safe for
@@ -37,7 +37,7 @@ var (
 // Besides passing in what it receives, the caller must do the following:
 //   - At Due, call Woke and Tick. Then publish the list from Suspects if it has changed, send the Probes, and sign a
 //     digest if MustSign returns true.
-//   - With each of its own beats, call RelayTo for every neighbour. Do so sooner for a neighbour for which Urgent
+//   - With each of its own beats, call relayTo for every neighbour. Do so sooner for a neighbour for which Urgent
 //     returns true.
 type Table struct {
 	cfg         Config
@@ -99,13 +99,13 @@ type Table struct {
 type Counters struct {
 	DigestsNewer     uint64 // newer than the stored digest, or the first of its owner
 	DigestsStale     uint64
-	DigestsFull      uint64 // rejected with ErrFull
-	DigestsClockwork uint64 // rejected with ErrClockwork (invalid beat schedule)
+	DigestsFull      uint64 // rejected with errFull
+	DigestsClockwork uint64 // rejected with errClockwork (invalid beat schedule)
 
 	BeatsFresh      uint64
 	BeatsStale      uint64
 	BeatsUnknown    uint64 // no known digest carries the anchor
-	BeatsForged     uint64 // rejected with ErrForged
+	BeatsForged     uint64 // rejected with errForged
 	BeatsOverBudget uint64 // not verified because the source was out of hash budget
 
 	Hashes         uint64 // hashes spent on verifying beats
@@ -179,7 +179,7 @@ type Arrival struct {
 // digest that is not newer than the stored one changes nothing. A newer one is a newer proof of life, whatever its
 // source.
 //
-// The errors are ErrFull and ErrClockwork. Both leave the table unchanged.
+// The errors are errFull and errClockwork. Both leave the table unchanged.
 func (t *Table) Digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, error) {
 	now = t.observe(now)
 	all, err := t.digest(d, a, now)
@@ -199,7 +199,7 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	switch {
 	case m == nil && len(t.order) >= MaxMembers:
 		t.counters.DigestsFull++
-		return nil, ErrFull
+		return nil, errFull
 	case m == nil:
 		m = t.add(d.Owner, now)
 	case d.Compare(&m.digest) <= 0:
@@ -256,7 +256,7 @@ func checkBeatSchedule(d *wire.Digest) error {
 		return nil // the owner sends no beats; interval and length are ignored
 	}
 	if err := d.CheckChain(); err != nil {
-		return fmt.Errorf("%w: %w", ErrClockwork, err)
+		return fmt.Errorf("%w: %w", errClockwork, err)
 	}
 	return nil
 }

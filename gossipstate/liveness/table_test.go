@@ -136,7 +136,7 @@ func TestDigestsThatAreRefusedChangeNothing(t *testing.T) {
 			d := newActor('a', 1).digest
 			change(&d)
 			_, err := w.table.Digest(d, Arrival{Heard: w.now}, w.now)
-			require.ErrorIs(t, err, ErrClockwork)
+			require.ErrorIs(t, err, errClockwork)
 			require.Zero(t, w.member(id('a')))
 			require.Equal(t, uint64(1), w.table.Counters().DigestsClockwork)
 		})
@@ -155,7 +155,7 @@ func TestTheTableIsBounded(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, err := w.table.Digest(numbered(MaxMembers), Arrival{Heard: w.now}, w.now)
-	require.ErrorIs(t, err, ErrFull)
+	require.ErrorIs(t, err, errFull)
 	require.Equal(t, uint64(1), w.table.Counters().DigestsFull)
 	require.Equal(t, MaxMembers, w.table.Count(Alive))
 

@@ -183,7 +183,7 @@ func (p *player) input(words []string) {
 	case "urgent":
 		p.printf("%v", p.table.Urgent(owner))
 	case "relay":
-		for _, b := range p.table.RelayTo(id(words[2][0]), p.now) {
+		for _, b := range p.table.relayTo(id(words[2][0]), p.now) {
 			p.printf("beat %d of %s", b.Index, p.nameOf(b))
 		}
 	case "members":

@@ -141,7 +141,7 @@ func TestBeatVectors(t *testing.T) {
 func outcomeName(t *testing.T, o Outcome, err error) string {
 	t.Helper()
 	if err != nil {
-		require.ErrorIs(t, err, ErrForged)
+		require.ErrorIs(t, err, errForged)
 		return "forged"
 	}
 	return map[Outcome]string{Fresh: "fresh", Stale: "stale", UnknownAnchor: "unknown_anchor", OverBudget: "over_budget"}[o]

@@ -84,10 +84,10 @@ func (t *Table) timedOut(m *member, now time.Time) bool {
 
 // verdictTimeout returns how long m stays suspect before it is declared dead. That is SuspicionMin if its port refuses
 // connections. Otherwise one beat interval is added, because the silence may have begun an interval before m stopped. The
-// result is at least MissedBeats intervals, unless RefusedTimeout applies: see fastPath.
+// result is at least MissedBeats intervals, unless refusedTimeout applies: see fastPath.
 func (t *Table) verdictTimeout(m *member, refused bool) time.Duration {
 	if refused && t.fastPath(m) {
-		return RefusedTimeout
+		return refusedTimeout
 	}
 	timeout := t.cfg.SuspicionMin
 	if !refused {
@@ -192,6 +192,7 @@ func (t *Table) recount(from, to Status) {
 		t.timersStale, t.forgetAt = true, time.Time{}
 	}
 	t.period = period
+	t.checks.SetBurstAt(t.last, max(checkBurst, len(t.order)))
 }
 
 // living returns the number of members from which proofs of life are expected.
@@ -315,10 +316,10 @@ func seconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) 
 
 const (
 	checkRate  = 1  // verification dials per second; limited because a member can advertise any address (guess)
-	checkBurst = 64 // enough for the failure of a rack
+	checkBurst = 64 // or one for each member, since many may fail together
 )
 
-// fastPath reports whether RefusedTimeout may apply to m, which requires that this node has itself been refused by m's
+// fastPath reports whether refusedTimeout may apply to m, which requires that this node has itself been refused by m's
 // port.
 func (t *Table) fastPath(m *member) bool {
 	return t.cfg.Trusting && (m.redialCause == refused || m.refuses)

@@ -22,8 +22,8 @@ func TestFastPathNeedsALocalRefusal(t *testing.T) {
 		finds func(w *world)
 		dead  time.Duration
 	}{
-		"its dial is refused":     {func(w *world) { w.dialled('a', PortRefused) }, RefusedTimeout},
-		"its redial is refused":   {func(w *world) { w.down(id('a'), ConnectionLost); w.down(id('a'), RedialRefused) }, RefusedTimeout},
+		"its dial is refused":     {func(w *world) { w.dialled('a', PortRefused) }, refusedTimeout},
+		"its redial is refused":   {func(w *world) { w.down(id('a'), ConnectionLost); w.down(id('a'), RedialRefused) }, refusedTimeout},
 		"its dial is answered":    {func(w *world) { w.dialled('a', Reached) }, DefaultConfig().SuspicionMin},
 		"its dial leads nowhere":  {func(w *world) { w.dialled('a', Unreachable) }, DefaultConfig().SuspicionMin},
 		"its connection is lost":  {func(w *world) { w.down(id('a'), ConnectionLost) }, DefaultConfig().SuspicionMin},
@@ -61,7 +61,7 @@ func TestFastPathNeedsALocalRefusal(t *testing.T) {
 	t.Run("syncs do not put off what this node has seen itself", func(t *testing.T) {
 		w, of := besieged(t)
 		w.dialled('a', PortRefused)
-		w.sync(RefusedTimeout, of['b'], 50)
+		w.sync(refusedTimeout, of['b'], 50)
 		require.Equal(t, "dead", w.status(of['a']))
 	})
 	t.Run("a refusal is looked at again after a beat that was still on its way", func(t *testing.T) {

@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -513,7 +514,11 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 					}
 					table.Tick(now)
 					for _, p := range table.Probes() {
-						table.Probed(p.Owner, table.self, Unreachable, now)
+						answer := Reached
+						if slices.Contains(accused, p.Owner[0]) {
+							answer = Unreachable
+						}
+						table.Probed(p.Owner, table.self, answer, now)
 					}
 					if list, changed := table.Suspects(); changed {
 						table.Accuses(table.self, list, now)

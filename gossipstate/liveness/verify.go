@@ -60,7 +60,7 @@ func (m *member) recordDial(answer Answer) {
 	case Reached:
 		v.reached = true
 	case NotDialled:
-		v.of = Proof{} // the probe is repeated
+		v.of, v.slot = Proof{}, v.deadline // the probe is repeated, and has not used its share of the rate
 	}
 }
 

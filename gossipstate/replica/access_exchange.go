@@ -152,7 +152,7 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 			r.gate.deny(p)
 		}
 		if !c.IsClosed() && running.Err() == nil {
-			r.disconnect(p, "not_member", c)
+			r.disconnect(p, "not_member", r.gate.withSilentConns(c, r.bare.Network())...)
 		}
 		return false
 	}
@@ -258,14 +258,17 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	ctx, cancel := r.boundNonMember(ctx, stream.Conn().RemotePeer(), listTimeout)
 	defer cancel()
 	defer resetWith(ctx, stream)()
-	refused := false
-	r.gate.updateExchange(stream.Conn(), func(v *exchangeState) {
+	refused, seemedUnguarded := false, r.gate.isUnguarded(stream.Conn())
+	r.updateProof(stream.Conn(), func(v *exchangeState) {
 		if time.Since(v.since) > listTimeout {
 			v.requests, v.since = 0, time.Now()
 		}
 		v.requests++
 		refused = v.requests > listAsks
 	})
+	if seemedUnguarded { // it has answered identify while it was starting
+		r.do(ctx, func(t *loop) { t.connected(stream.Conn().RemotePeer()) })
+	}
 	subscribes := func(s *readers.Slot) bool { return s.Conn == stream.Conn() && !s.Syncs }
 	if len(r.readers.Remove(subscribes)) > 0 && r.cfg.OwnsHost { // see addSubscriber
 		r.do(context.WithoutCancel(ctx), func(t *loop) {
@@ -309,8 +312,16 @@ func (t *loop) notAdmitted() error {
 	if t.wantsFeed() {
 		return t.readerRefusal()
 	}
+	if t.refusedAsOutsider {
+		return fmt.Errorf("%w: network %q accepts no unknown peer from the Internet; ask its operator for an invite, or to run it with --open",
+			ErrNotAdmitted, r.cfg.Network)
+	}
 	if _, err := OwnerOf(r.host.ID()); err != nil {
 		return fmt.Errorf("%w: network %q admits only members, and a member needs an Ed25519 key, which %s does not have",
+			ErrNotAdmitted, r.cfg.Network, r.host.ID())
+	}
+	if r.gate == nil {
+		return fmt.Errorf("%w: network %q is private: set Config.Gate, and ask an authority to run p2pnode access grant %s",
 			ErrNotAdmitted, r.cfg.Network, r.host.ID())
 	}
 	return fmt.Errorf("%w: network %q admits only members; ask an authority to run p2pnode access grant %s", ErrNotAdmitted, r.cfg.Network, r.host.ID())

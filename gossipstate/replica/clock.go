@@ -36,11 +36,11 @@ func (c *guardedClock) judge() wallclock.Verdict {
 	return c.guard.Judge(c.read())
 }
 
-// resume takes in how far ahead the previous process knew the clock to be.
-func (c *guardedClock) resume(lead time.Duration) {
+// assume takes in how far ahead release 0.7 found the clock.
+func (c *guardedClock) assume(lead time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.guard.Resume(lead)
+	c.guard.Assume(lead)
 }
 
 // compare takes in the neighbours' clocks. alone is whether there will be none to compare with.

@@ -47,7 +47,7 @@ type Config struct {
 	Neighbours int
 	// TombstoneTTL is how long this node keeps the tombstones of its own deleted keys, so that replicas that were offline learn of the
 	// deletions. Of those that every holder has had, only about the newest 1,024 stay, and all together take at most a quarter
-	// of the smallest MaxMemory. Default 168 h, range 1 min to 365 days.
+	// of the smallest MaxMemory. A node that is cut off from most holders keeps them longer. Default 168 h, range 1 min to 365 days.
 	TombstoneTTL time.Duration
 	// Keep makes this node adopt the shared keys of members that are dead or have left, so that the keys outlive their writer. It adopts
 	// at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in
@@ -117,9 +117,12 @@ type Config struct {
 	// created on Gate.Guard. If all Peers have IDs, it uses only those and the members that they know. Default false.
 	Reader bool
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
-	// connections that it has no room for. With the default, false, it closes a connection only to replace it: when
-	// it leads to a node or its relay, and gets no answers although that peer answers on another one.
+	// connections that it has no room for. It implies ReplaceSilent. With the default, false, no connection is closed.
 	OwnsHost bool
+	// ReplaceSilent lets the replica close a connection to a node or its relay that gets no answers, although that peer answers on
+	// another one. A failed path then costs seconds, instead of 30 s or more. Set it only if no pubsub topic of the application
+	// is shared with those peers: stock pubsub forgets a peer's subscriptions when one of two connections closes. Default false.
+	ReplaceSilent bool
 	// KeepNonMember reports whether a new connection to a non-member stays open despite OwnsHost, as that to a relay must. No
 	// lists are exchanged on it, and the Gate still refuses its streams. It is called concurrently, and may block until the
 	// context ends. The default, nil, keeps none.
@@ -134,8 +137,8 @@ type Config struct {
 	// Gater is the host's connection gater, or nil if there is none. Probes of silent members bypass the swarm, so they consult the
 	// gater directly. With a *TwinGater, a node also learns of processes with a copy of its key that were refused at start-up.
 	Gater connmgr.ConnectionGater
-	// Silent is called with a connection whose transport has stopped getting acknowledgements, before each attempt to replace it.
-	// It is called concurrently, and must not block. The default is nil.
+	// Silent is called with a connection that gets no answers, before the replica closes it and dials again. The host should then dial
+	// that connection's address last. It is called concurrently, and must not block. The default is nil.
 	Silent func(network.Conn)
 	// Logger receives the replica's infrequent log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
-	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -43,12 +41,6 @@ func (m *custodian) shutDown() {
 	m.kill()
 }
 
-func (m *custodian) marks() []string {
-	marks, err := m.cfg.Store.Marks()
-	require.NoError(m.t, err)
-	return marks
-}
-
 func (m *custodian) remove(key string) {
 	_, err := m.topic(m.t).Delete(m.t.Context(), key, WriteOptions{})
 	require.NoError(m.t, err)
@@ -68,7 +60,6 @@ func TestCustodyKeepsUnadoptedKeysOnAllNodes(t *testing.T) {
 		outsider, writer := c.custodian(onlyOnTopic("other")).boot(holder), c.custodian().boot(holder)
 		writer.set(t, "k", "v")
 		writer.shutDown()
-		require.Empty(t, holder.marks())
 		time.Sleep(pastForgetting)
 		require.Equal(t, "left", outsider.status(t, writer.node))
 		require.Zero(t, outsider.count(CountForget, "forgotten"))
@@ -77,7 +68,6 @@ func TestCustodyKeepsUnadoptedKeysOnAllNodes(t *testing.T) {
 		require.Equal(t, []Unadopted{{Topic: "main", Member: writer.host.ID(), Keys: 1, Retained: true}}, unadopted)
 
 		holder.shutDown()
-		require.Equal(t, []string{"this node holds shared keys of a silent member that no node has adopted"}, holder.marks())
 		time.Sleep(pastForgetting)
 		require.Empty(t, outsider.status(t, writer.node), "no holder is left to need it")
 		require.Equal(t, "v", holder.boot(outsider).get(t, "k"))
@@ -92,7 +82,6 @@ func TestCustodyKeepsUnadoptedKeysOnAllNodes(t *testing.T) {
 		require.EqualValues(t, 1, newcomer.count(CountKeep, "adopted"))
 		requireStatus(t, "", writer.node, holder.node, outsider.node, newcomer.node)
 		require.Equal(t, "v", holder.get(t, "k"))
-		require.Empty(t, holder.marks())
 	})
 }
 
@@ -134,8 +123,12 @@ func TestCustodyBringsBackNoDeletedKey(t *testing.T) {
 		writer.kill()
 		c.partition(nil)
 		n.remove("deleted")
+		company := []*custodian{c.custodian().boot(n), c.custodian().boot(n)} // alone, n would keep the tombstone
 		time.Sleep(pastForgetting)
 		require.Equal(t, []string{"deleted-offline", "kept"}, n.listKeys(t, ListOptions{Tombstones: true}))
+		for _, m := range company {
+			m.shutDown()
+		}
 
 		c.connect(stale.boot().node, n.node) // it has started alone, and so asks to keep the writer
 		within(t, 40*time.Second, "both agree", func() bool { return c.equal(n.node, stale.node) })
@@ -237,24 +230,6 @@ func TestRefuseWritesEndsByItself(t *testing.T) {
 		require.ErrorIs(t, err, ErrRetiring)
 		time.Sleep(time.Second)
 		n.set(t, "k", "v")
-	})
-}
-
-func TestStoreIsMarkedOnlyWhileOwnStateIsLarge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newCluster(t).custodian(withConfig(func(cfg *Config) { cfg.LargeState = true })).boot()
-		value := string(slices.Repeat([]byte("x"), wire.MaxValue))
-		for key := range wire.MaxBytes / wire.MaxValue {
-			require.Empty(t, n.marks())
-			n.set(t, string(rune('a'+key)), value)
-		}
-		require.Equal(t, []string{store.MarkOnlyFirstRelease + "this node owns more than 4,096 entries or 1 MiB on topic main"}, n.marks())
-		n.kill()
-		require.NoError(t, n.cfg.Store.SetMarks(nil)) // as release 0.2 leaves it
-		require.NotEmpty(t, n.boot().marks())
-		n.remove("a")
-		n.kill()
-		require.Empty(t, n.marks())
 	})
 }
 

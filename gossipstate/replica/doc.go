@@ -18,7 +18,7 @@
 //
 // The names of a replica's gossipsub topics and streams begin with /p2pnode/<network>/.
 //
-//	state/<topic>/1   gossipsub: changes for subscribers, followers and older nodes, and those of the topic members
+//	state/<topic>/1   gossipsub: changes for subscribers, followers and nodes without pushes, and those of the topic members
 //	push/4.0.0        changes between members, along spanning trees
 //	sync/1.0.0        anti-entropy: differences, in both directions
 //	poll/2.0.0        a sync stream that stays open for further requests

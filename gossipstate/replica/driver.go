@@ -179,8 +179,8 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now tim
 	d.t.r.clock.compare(neighbours, alone)
 }
 
-func (d driver) ResumeClock(lead time.Duration) { d.t.r.clock.resume(lead) }
-func (d driver) FollowTime(member time.Time)    { d.t.r.clock.follow(member) }
+func (d driver) AssumeLead(lead time.Duration) { d.t.r.clock.assume(lead) }
+func (d driver) FollowTime(member time.Time)   { d.t.r.clock.follow(member) }
 
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 	r, p := d.t.r, d.t.peerOf(from)

@@ -26,13 +26,17 @@ var (
 	ErrIdentityConflict = holder.ErrIdentityConflict
 )
 
-// ConflictError is returned by a conditional write when the key's clock differs from the expected one.
+// ConflictError is returned by a conditional write when the key's clock differs from the expected one. If Have
+// equals Want, the key does not hold the write that WriteOptions.IfWrite names.
 type ConflictError struct {
 	Key        string
 	Have, Want gossipstate.Clock
 }
 
 func (e *ConflictError) Error() string {
+	if e.Have == e.Want {
+		return fmt.Sprintf("%q does not hold the expected write", e.Key)
+	}
 	return fmt.Sprintf("%q is at version %d, you asked for %d", e.Key, e.Have, e.Want)
 }
 

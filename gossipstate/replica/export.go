@@ -22,12 +22,22 @@ const (
 )
 
 // Snapshot is the complete state of one owner on one topic, verified against the owner's signature. It is self-contained: no other
-// snapshot is needed to verify it. The zero value is not usable; Export and OpenSnapshot create snapshots.
+// snapshot is needed to verify it. The zero value is not usable; Export, OpenSnapshot and a SnapshotReader create snapshots.
 type Snapshot struct {
-	topic string
-	heard time.Time
-	parts []wire.Verified
+	topic   string
+	heard   time.Time
+	parts   []wire.Verified
+	excerpt *excerpt // replaces parts if ReadOptions have left something out
 }
+
+// excerpt is what a SnapshotReader keeps of a state that it has verified, but does not hold as a whole.
+type excerpt struct {
+	digest   gossipstate.Digest
+	entries  []gossipstate.Entry
+	tooLarge bool // the entries that were asked for exceed ReadOptions.MaxMemory, and none was kept
+}
+
+func (s *Snapshot) tooLarge() bool { return s.excerpt != nil && s.excerpt.tooLarge }
 
 // Topic returns the state topic.
 func (s *Snapshot) Topic() string { return s.topic }
@@ -36,7 +46,12 @@ func (s *Snapshot) Topic() string { return s.topic }
 func (s *Snapshot) Owner() peer.ID { return PeerOf(s.Digest().Owner) }
 
 // Digest returns the digest that the owner signed.
-func (s *Snapshot) Digest() gossipstate.Digest { return s.parts[len(s.parts)-1].Update().Digest }
+func (s *Snapshot) Digest() gossipstate.Digest {
+	if s.excerpt != nil {
+		return s.excerpt.digest
+	}
+	return s.parts[len(s.parts)-1].Update().Digest
+}
 
 // Heard returns the time of the owner's last proof of life, as known to the exporting node, or zero if it is unknown. The time is not
 // signed.
@@ -44,6 +59,9 @@ func (s *Snapshot) Heard() time.Time { return s.heard }
 
 // Entries returns all entries, including tombstones, in (version, key) order. Their slices are shared and must not be modified.
 func (s *Snapshot) Entries() []gossipstate.Entry {
+	if s.excerpt != nil {
+		return s.excerpt.entries
+	}
 	all := slices.Grow([]gossipstate.Entry(nil), int(s.Digest().Entries))
 	for i := range s.parts {
 		all = append(all, s.parts[i].Update().Entries...)
@@ -52,61 +70,15 @@ func (s *Snapshot) Entries() []gossipstate.Entry {
 }
 
 // Updates returns the snapshot as one or more encoded wire.Updates, in order, of at most wire.MaxFrame bytes each.
-func (s *Snapshot) Updates() [][]byte {
-	updates := make([][]byte, len(s.parts))
-	for i := range s.parts {
-		updates[i] = wire.MarshalUpdate(s.parts[i].Update())
-	}
-	return updates
-}
+func (s *Snapshot) Updates() [][]byte { return slices.Collect(s.EachUpdate) }
 
-// OpenSnapshot decodes the result of Snapshot.Updates and verifies it for network and topic: the order of the parts, the limits, the
-// signature and the root over all entries. It works offline, on any node and at any later time. heard may be zero. Errors wrap
-// wire.ErrMalformed, wire.ErrTooLarge, wire.ErrBadSignature or gossipstate.ErrRootMismatch.
-func OpenSnapshot(network, topic string, updates [][]byte, heard time.Time) (*Snapshot, error) {
-	domain := wire.Domain{Network: network, Topic: topic, Large: true}
-	if err := domain.Validate(); err != nil {
-		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
-	}
-	if len(updates) == 0 || len(updates) > MaxLargeParts {
-		return nil, fmt.Errorf("%w: %d parts, must be 1 to %d", wire.ErrMalformed, len(updates), MaxLargeParts)
-	}
-	s := &Snapshot{topic: topic, heard: heard}
-	for i, b := range updates {
-		u, err := wire.UnmarshalUpdate(b)
-		if err != nil {
-			return nil, err
-		}
-		if u.Previous != 0 || u.More != (i < len(updates)-1) {
-			return nil, fmt.Errorf("%w: part %d of %d does not belong to a complete snapshot", wire.ErrMalformed, i+1, len(updates))
-		}
-		v, err := wire.Verify(domain, u)
-		if err != nil {
-			return nil, err
-		}
-		s.parts = append(s.parts, v)
-	}
-	return s, s.checkRoot(domain)
-}
-
-// checkRoot applies the parts to an empty State, which accepts them only if they match the signed root.
-func (s *Snapshot) checkRoot(domain wire.Domain) error {
-	alone := gossipstate.New(gossipstate.DefaultConfig(domain))
-	entries := 0
+// EachUpdate yields the result of Updates, and encodes only one at a time.
+func (s *Snapshot) EachUpdate(yield func([]byte) bool) {
 	for i := range s.parts {
-		entries += len(s.parts[i].Update().Entries)
-		result, err := alone.Apply(&s.parts[i], wire.ID{}, time.Time{})
-		if err != nil {
-			return err
-		}
-		if result.Outcome != s.outcome(i) {
-			return fmt.Errorf("%w: part %d of %d does not follow the one before it", wire.ErrMalformed, i+1, len(s.parts))
+		if !yield(wire.MarshalUpdate(s.parts[i].Update())) {
+			return
 		}
 	}
-	if want := s.Digest().Entries; entries != int(want) { // detects a duplicated part
-		return fmt.Errorf("%w: %d entries, the digest has %d", wire.ErrMalformed, entries, want)
-	}
-	return nil
 }
 
 // outcome returns the expected outcome of applying part i.

@@ -39,11 +39,6 @@ func (s *faultyStore) SetLocal(name string, value []byte) error {
 	return s.Store.SetLocal(name, value)
 }
 
-func (s *faultyStore) SetMarks(marks []string) error {
-	time.Sleep(time.Duration(s.ownDelay.Load()))
-	return s.Store.SetMarks(marks)
-}
-
 // slowDisk makes each write of n's own state take d.
 func (n *node) slowDisk(t *testing.T, d time.Duration) {
 	t.Helper()

@@ -168,16 +168,15 @@ func (t *loop) noteRoom(p peer.ID, g session.Greeting) {
 	if g.Status != session.StatusFull {
 		return
 	}
-	cause := "has no room for another reader of the topic; try again later"
+	var cause string
 	switch g.Limit {
 	case session.LimitReaders:
 		cause = "has reached its limit of readers; ask its operator to raise network.max_readers"
 	case session.LimitSubnet:
 		cause = "has reached its limit of readers from this subnet; let programs here share one reading node"
 	default:
-		if t.feed.limited != nil {
-			return // p may only lack the topic, so another member's cause says more
-		}
+		t.redial.failure = fmt.Sprintf("member %s does not hold the topic; ask its operator to join it, or for a new link", p)
+		return
 	}
 	limited := fmt.Errorf("%w: member %s %s", ErrTooManyReaders, p, cause)
 	if t.feed.limited == nil {

@@ -364,7 +364,7 @@ func TestFeedNeverCarriesJobsServicesOrLocks(t *testing.T) {
 			_, err := m.topic(t).Write(t.Context(), value)
 			require.ErrorContains(t, err, "a published topic takes no jobs")
 
-			f.authority.force("main", value) // as an older release would
+			f.authority.force("main", value)
 			reader.comesToBe(ContactCutOff)
 			require.Less(t, reader.digest(t, "main", f.authority.self).Version, m.digest(t, "main", f.authority.self).Version)
 			list, err := m.Access(t.Context())

@@ -45,6 +45,7 @@ type Gate struct {
 	hasPubsub atomic.Bool // there is such a pubsub
 	fansOut   atomic.Bool // it was created on PubsubHost, and so reaches all connections of a peer
 	ownsHost  atomic.Bool // see Config.OwnsHost
+	attached  atomic.Bool // a replica uses the gate
 	stopped   atomic.Bool // the replica has ended, so no further peer will be admitted
 
 	mu          sync.Mutex
@@ -61,6 +62,7 @@ type exchangeState struct {
 	since    time.Time // when that count began
 	invited  bool      // see Gate.Invited
 	referred bool      // the peer is a reader that has been sent to other members
+	identity identity
 
 	versions *atomic.Pointer[[]wire.Want] // see Gate.peerVersions
 }
@@ -215,21 +217,27 @@ func (g *Gate) await(ctx context.Context, p peer.ID, giveUp func() bool) error {
 }
 
 // admitsInTime is await without the cost of an error.
-func (g *Gate) admitsInTime(ctx context.Context, p peer.ID, giveUp func() bool) bool {
+func (g *Gate) admitsInTime(ctx context.Context, p peer.ID, giveUp func() bool) (admitted bool) {
+	g.waitUntil(ctx, func() bool {
+		admitted = g.Admits(p)
+		return admitted || giveUp()
+	})
+	return admitted
+}
+
+// waitUntil calls done after each change of the list or of an exchange, until it returns true, ctx ends or the replica stops.
+func (g *Gate) waitUntil(ctx context.Context, done func() bool) {
 	for {
 		g.mu.Lock()
 		changed := g.changed
 		g.mu.Unlock()
-		switch {
-		case g.Admits(p):
-			return true
-		case giveUp(), g.stopped.Load():
-			return false
+		if done() || g.stopped.Load() {
+			return
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return false
+			return
 		}
 	}
 }

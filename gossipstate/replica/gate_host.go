@@ -35,6 +35,7 @@ func (g *Gate) Guard(h host.Host) host.Host {
 func (g *Gate) attach(network string, ownsHost bool) bool {
 	g.networks.Store(network, true)
 	g.ownsHost.Store(ownsHost)
+	g.attached.Store(true)
 	g.stopped.Store(false)
 	return ownsHost || g.hasPubsub.Load()
 }
@@ -55,9 +56,9 @@ func (g *Gate) closedToReader(id protocol.ID) bool {
 	return g.reading.Load() != nil && !g.isPubsub(id)
 }
 
-// refuse resets s. If its peer is known not to be a member, the error code says so.
+// refuse resets s. If its peer is known not to be a member, or to have no gate, the error code says so.
 func (g *Gate) refuse(s network.Stream) {
-	if g.holdsList() && !g.Admits(s.Conn().RemotePeer()) {
+	if g.holdsList() && !g.Admits(s.Conn().RemotePeer()) || g.isUnguarded(s.Conn()) {
 		_ = s.ResetWithError(network.StreamGated)
 	} else {
 		_ = s.Reset()
@@ -126,15 +127,35 @@ func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...pro
 	if err != nil {
 		return nil, err
 	}
-	if h.gate.gatesByTopic(p, protocols...) {
+	byTopic, err := h.gate.judge(ctx, s, s.Protocol())
+	switch {
+	case err != nil:
+		h.gate.refuse(s)
+		return nil, err
+	case byTopic:
 		return h.gate.topics.Outbound(s), nil
 	}
-	h.gate.protocols.LoadOrStore(s.Protocol(), true)
-	if !h.gate.Admits(p) { // it was revoked meanwhile, and resetStreams may have missed s
-		h.gate.refuse(s)
-		return nil, fmt.Errorf("%w: %s", ErrNotAdmitted, p)
-	}
 	return s, nil
+}
+
+// judge decides on a stream with protocol id that has waited for its peer's admission. It passes whole, is gated by topic, or fails.
+func (g *Gate) judge(ctx context.Context, s network.Stream, id protocol.ID) (byTopic bool, _ error) {
+	p := s.Conn().RemotePeer()
+	if g.gatesByTopic(p, id) {
+		return true, nil
+	}
+	if g.Admits(p) {
+		if err := g.awaitProof(ctx, s.Conn(), id); err != nil && g.isPubsub(id) {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		}
+		g.protocols.LoadOrStore(s.Protocol(), true)
+	}
+	if !g.Admits(p) { // if it was revoked meanwhile, resetStreams may have missed s
+		return false, fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+	}
+	return false, nil
 }
 
 func (h *guardedHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
@@ -153,19 +174,14 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 		g.hasPubsub.Store(true)
 	}
 	guarded := func(s network.Stream) {
-		p := s.Conn().RemotePeer()
-		err := h.awaitAdmission(context.Background(), p, id)
-		if g.gatesByTopic(p, id) {
+		_ = h.awaitAdmission(context.Background(), s.Conn().RemotePeer(), id) // judge checks the outcome
+		switch byTopic, err := g.judge(context.Background(), s, id); {
+		case byTopic:
 			g.topics.Inbound(handler)(s)
-			return
-		}
-		if err == nil {
-			g.protocols.LoadOrStore(s.Protocol(), true)
-		}
-		if g.Admits(p) && !g.closedToReader(id) {
-			handler(s)
-		} else {
+		case err != nil, g.closedToReader(id):
 			g.refuse(s)
+		default:
+			handler(s)
 		}
 	}
 	isNodeRelay := func() bool { return id == proto.ProtoIDv2Hop && g.ownsHost.Load() }

@@ -145,7 +145,7 @@ func (r *Replica) freeSlots() {
 // addSubscriber makes a plain subscriber a reader. A peer that requests the access list must use the feed stream
 // instead, because it may be a member of which this node has not heard yet.
 func (r *Replica) addSubscriber(c network.Conn) {
-	if !c.IsClosed() && r.gate.exchange(c).requests == 0 {
+	if !c.IsClosed() && r.gate.exchange(c).requests == 0 && !r.gate.Admits(c.RemotePeer()) {
 		r.addReader(c, false)
 	}
 }
@@ -153,10 +153,10 @@ func (r *Replica) addSubscriber(c network.Conn) {
 // topicPolicy implements topicgate.Policy.
 type topicPolicy struct{ *Gate }
 
-func (g topicPolicy) TakesPart(p peer.ID, topic string) bool {
+func (g topicPolicy) TakesPart(c network.Conn, topic string) bool {
 	network, _, _ := strings.Cut(strings.TrimPrefix(topic, namePrefix), "/")
 	_, gated := g.networks.Load(network)
-	return !gated || g.Admits(p)
+	return !gated || g.Admits(c.RemotePeer()) && g.mayCarry(c, "")
 }
 
 // serverOf returns the replica that serves a gossipsub topic to readers, or nil.

@@ -52,6 +52,15 @@ func (g *Gate) awaitGrant(ctx context.Context, c network.Conn, grace time.Durati
 	return err
 }
 
+// withSilentConns returns c, and the other connections on which its peer has asked for nothing. They are closed together, because
+// rust-libp2p announces its topics again only after it has lost all of them.
+func (g *Gate) withSilentConns(c network.Conn, n network.Network) []network.Conn {
+	return slices.DeleteFunc(n.ConnsToPeer(c.RemotePeer()), func(other network.Conn) bool {
+		v := g.exchange(other)
+		return other != c && (v.requests > 0 || v.invited || g.hasSlot(other))
+	})
+}
+
 // admitOverRate reports whether a peer beyond the rate limit of non-members has joined by an invite, as many may at once.
 func (g *Gate) admitOverRate(ctx context.Context, c network.Conn) bool {
 	defer g.overRate.Add(-1)

@@ -39,7 +39,7 @@ func TestAWriteBeyondTheSmallestLimitsNamesTheMembers(t *testing.T) {
 		require.ErrorAs(t, err, &limited)
 		require.ErrorAs(t, err, new(*gossipstate.QuotaError))
 		require.Equal(t, []LimitingMember{{small.host.ID(), "small"}}, limited.Members)
-		require.ErrorContains(t, err, `the limit is 4096 until these members are upgraded: "small"`)
+		require.ErrorContains(t, err, `the limit is 4096 because these members accept no more: "small"`)
 		require.True(t, writer.room(t).Quotas[0].NearlyFull())
 
 		small.options = append(small.options, withLargeState())
@@ -104,6 +104,24 @@ func TestALargeOwnerSurvivesJoinRestartExportAndLoss(t *testing.T) {
 		owner.bootFrom(early)
 		c.connect(owner.node, joiner.node)
 		within(t, 2*time.Minute, "it recovers its writes", func() bool { return len(owner.get(t, "k/004999")) == size })
+	})
+}
+
+func TestAStartWithLowerLimitsKeepsTheLastCopyOfAWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := newCluster(t), withKey(newKey(t))
+		holder, writer := c.machine(key, withLargeState()), c.start(withLargeState())
+		writer.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
+		c.connect(holder.node, writer)
+		hasAll := func() bool { return len(holder.listKeys(t, ListOptions{})) == wire.MaxEntries+1 }
+		within(t, time.Minute, "the holder has the keys", hasAll)
+		writer.kill()
+		holder.halt()
+		mistaken := openStore(t, holder.dir)
+		require.ErrorIs(t, c.start(key, withStore(mistaken)).ended(t, time.Minute), wire.ErrTooLarge)
+		require.NoError(t, mistaken.Close())
+		holder.boot()
+		within(t, time.Minute, "the holder still has the keys", hasAll)
 	})
 }
 

@@ -102,7 +102,8 @@ func (t *loop) randomLink(ok func(*link) bool) *link {
 // subscribeHost subscribes to the host events that create and remove links.
 func (r *Replica) subscribeHost() (event.Subscription, error) {
 	sub, err := r.host.EventBus().Subscribe([]any{
-		new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged),
+		new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerIdentificationFailed),
+		new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged),
 	}, eventbus.BufSize(1024), eventbus.Name("p2pnode/replica"))
 	if err != nil {
 		return nil, fmt.Errorf("subscribing to host events: %w", err)
@@ -114,6 +115,7 @@ func (r *Replica) subscribeHost() (event.Subscription, error) {
 func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 	defer sub.Close()
 	for _, p := range r.host.Network().Peers() {
+		r.noteStoredIdentity(p)
 		r.do(ctx, func(t *loop) { t.connected(p) })
 	}
 	for {
@@ -123,7 +125,10 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 		case e := <-sub.Out():
 			switch e := e.(type) {
 			case event.EvtPeerIdentificationCompleted:
+				r.noteIdentity(e.Conn, e.AgentVersion, e.Protocols)
 				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
+			case event.EvtPeerIdentificationFailed:
+				r.noteStoredIdentity(e.Peer)
 			case event.EvtPeerProtocolsUpdated:
 				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerConnectednessChanged:
@@ -159,7 +164,7 @@ func (t *loop) connected(p peer.ID) {
 	if !t.r.isConnected(p) || !t.r.gate.Admits(p) || t.view.Reads() {
 		return
 	}
-	if !t.r.speaks(p, t.r.syncProtocol()) {
+	if !t.r.speaks(p, t.r.syncProtocol()) || t.r.isUnguarded(p) {
 		if l := t.links[p]; l != nil {
 			l.TakesSyncs = false
 		}

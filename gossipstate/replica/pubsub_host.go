@@ -19,14 +19,18 @@ import (
 // process connects with the same key. RPCs above 56 KiB are split, none that is sent exceeds 65,536 bytes, and no
 // message above 68 KiB is accepted.
 //
-// In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub.
-func PubsubHost(h host.Host) host.Host {
+// In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub. It closes no connection.
+func PubsubHost(h host.Host) host.Host { return OwnPubsubHost(h, func(peer.ID) bool { return false }) }
+
+// OwnPubsubHost is PubsubHost for a host that has no other use. If a peer's pubsub can no longer be reached and isListener returns
+// true for it, all its connections are closed, so that it dials again.
+func OwnPubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
 	if guarded, ok := h.(*guardedHost); ok {
 		guarded.gate.fansOut.Store(true)
 	}
 	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
 		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)
-	})
+	}, isListener)
 }
 
 // onConn returns a host with the guards of h that opens its streams on c.

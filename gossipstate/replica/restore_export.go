@@ -182,6 +182,9 @@ func backupOf(self gossipstate.ID, network string, roots []gossipstate.ID, o Ado
 }
 
 func (b *backup) add(s *Snapshot) error {
+	if s.tooLarge() {
+		return ErrBackupTooLarge
+	}
 	if s.topic != wire.Members {
 		b.Add(s.topic, s.Digest(), s.Entries(), b.saved)
 		return nil

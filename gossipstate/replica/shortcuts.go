@@ -1,12 +1,14 @@
-// This file opens, protects and closes the connections that shorten the push trees.
+// This file opens, protects and closes the connections that shorten the push trees, and reports how the trees use connections.
 
 package replica
 
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -54,4 +56,29 @@ func (d driver) ChangeShortcuts(plan survey.Plan) {
 			_ = r.connect(network.WithForceDirectDial(ctx, "shortcut"), id) // the trial ends after its timeout
 		})
 	}
+}
+
+// Spreading describes how the push trees use this node's connections.
+type Spreading struct {
+	// Leaf means that this node's uplink has been too slow within ten minutes. It sends its changes to one peer, and forwards none.
+	Leaf bool
+	// Shortcuts are the peers that either end has chosen for a short round trip.
+	Shortcuts []peer.ID
+	// Avoided are the peers to which changes are pushed only if no other path exists.
+	Avoided []peer.ID
+}
+
+// Spreading returns the present use of the connections. Errors: ErrStopped and that of ctx.
+func (r *Replica) Spreading(ctx context.Context) (s Spreading, err error) {
+	err = r.read(ctx, func(t *loop) {
+		current := t.view.Spreading(time.Now())
+		s.Leaf = current.Leaf
+		for _, id := range current.Shortcuts {
+			s.Shortcuts = append(s.Shortcuts, t.peerOf(id))
+		}
+		for _, id := range current.Avoided {
+			s.Avoided = append(s.Avoided, t.peerOf(id))
+		}
+	})
+	return s, err
 }

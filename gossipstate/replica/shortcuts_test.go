@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -49,6 +50,12 @@ func TestTheEndsOfAChainAddAShortcutIfBothHaveRoom(t *testing.T) {
 				require.Equal(t, last.shortcut, a.isConnected(b.host.ID()))
 				require.Equal(t, last.shortcut, a.host.ConnManager().IsProtected(b.host.ID(), a.shortcutTag()))
 				require.Equal(t, last.shortcut, b.host.ConnManager().IsProtected(a.host.ID(), b.shortcutTag()))
+				for end, other := range map[*node]*node{a: b, b: a} {
+					reported, err := end.Spreading(t.Context())
+					require.NoError(t, err)
+					require.Equal(t, last.shortcut, slices.Contains(reported.Shortcuts, other.host.ID()))
+					require.Empty(t, reported.Avoided)
+				}
 
 				a.set(t, "color", "teal")
 				time.Sleep(c.latency * 3 / 2)

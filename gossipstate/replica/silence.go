@@ -14,13 +14,9 @@ import (
 )
 
 func (r *Replica) newSilenceMonitor() *silence.Monitor {
-	silent := r.cfg.Silent
-	if silent == nil {
-		silent = func(network.Conn) {}
-	}
 	return silence.New(silence.Config{
 		Prober: &probe.Prober{Host: r.bare, Rule: r.prober.Rule}, // a relay is not a member
-		Conns:  r.replaceableConns, IsNode: r.isNode, Silent: silent, Log: r.log,
+		Conns:  r.replaceableConns, IsNode: r.isNode, Silent: r.cfg.Silent, Log: r.log,
 	})
 }
 
@@ -28,8 +24,11 @@ func (r *Replica) newSilenceMonitor() *silence.Monitor {
 func (r *Replica) isNode(p peer.ID) bool { return r.speaks(p, r.beatProtocol()) }
 
 // replaceableConns returns the connections on which this node depends. Readers look after their own. On an application's host,
-// only those to nodes and to their relays count.
+// there are none unless it has consented, and then only those to nodes and to their relays count.
 func (r *Replica) replaceableConns() []network.Conn {
+	if !r.cfg.OwnsHost && !r.cfg.ReplaceSilent {
+		return nil
+	}
 	conns := r.bare.Network().Conns()
 	if r.cfg.OwnsHost {
 		return slices.DeleteFunc(conns, r.gate.hasSlot)

@@ -158,6 +158,14 @@ func TestARefusedFollowerIsToldWhyAndJoinsOnceGranted(t *testing.T) {
 				require.LessOrEqual(t, strings.Count(log.String(), grant), refusalLogBurst+3)
 
 				authority.grant(t, n)
+				if !knowsAuthority { // it would pass the state on to any peer
+					time.Sleep(time.Minute)
+					require.ErrorContains(t, follower.AwaitSync(t.Context()), "Config.Gate")
+					require.Empty(t, n.get(t, "color"))
+					n.kill()
+					time.Sleep(gateTimeout)
+					return
+				}
 				within(t, time.Minute, "it is admitted", func() bool { return follower.AwaitSync(t.Context()) == nil })
 				require.Equal(t, "teal", n.get(t, "color"))
 			})

@@ -20,7 +20,7 @@ import (
 
 const (
 	// keptSeenWithin, plus keptSeenPerKey for each key, is how long a node waits for the other holders to receive what it has adopted. A
-	// holder of an older release that drops the former owner first lacks the keys in between. Guess.
+	// holder without reviews that drops the former owner first lacks the keys in between. Guess.
 	keptSeenWithin = 2 * time.Second
 	keptSeenPerKey = 500 * time.Microsecond
 

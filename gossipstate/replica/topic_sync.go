@@ -86,7 +86,7 @@ func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item
 		s, err := r.openSession(ctx, syncRequest{peer: p, protocol: r.handoverProtocol(), topics: topics}, confirm)
 		if err == nil {
 			onDisk.Store(true)
-		} else if s == nil { // p has no store, or runs an earlier release
+		} else if s == nil { // p has no store
 			_, err = r.openSession(ctx, syncRequest{peer: p, topics: topics}, confirm)
 		}
 		if errors.Is(err, network.ErrReset) {

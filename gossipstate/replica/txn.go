@@ -112,7 +112,7 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 		return err
 	}
 	for _, c := range x.If {
-		if err := tt.checkClock(&c.Clock, []gossipstate.Mutation{{Key: c.Key}}); err != nil {
+		if err := tt.checkCondition(precondition{clock: &c.Clock}, []gossipstate.Mutation{{Key: c.Key}}); err != nil {
 			return err
 		}
 	}

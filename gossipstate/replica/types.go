@@ -40,6 +40,7 @@ type WriteOptions struct {
 	ContentType string
 	TTL         time.Duration      // 0 for no expiry, otherwise at least 1 s
 	IfClock     *gossipstate.Clock // if set, the key's local clock must equal it (0 means absent), or the write fails with ConflictError
+	IfWrite     uint64             // if not 0, the Value.WriteID of the key's local value must equal it, likewise
 }
 
 // ListOptions select entries. The zero value lists the merged view of every live shared key.
@@ -155,7 +156,7 @@ type Member struct {
 	Version    gossipstate.Version // version of its state on "members"
 	Agent      string
 	Tags       map[string]string
-	Topics     []string  // the topics that it holds, except "members"; nil if it runs a release that does not publish them
+	Topics     []string  // the topics that it holds, except "members"; nil if its description has no list
 	Agrees     bool      // its last beat carried this node's fingerprints; meaningful only for neighbours
 	Neighbour  bool      // it exchanges beats with this node
 	Since      time.Time // when it entered this status

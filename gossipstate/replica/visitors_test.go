@@ -12,7 +12,7 @@ import (
 )
 
 // withdrawFor gives up n's value once its successor has arrived. In an open network, only a node that needs the quota
-// or runs an older release does that.
+// does that.
 func (n *node) withdrawFor(key, successor string) {
 	n.comesToShow(key, successor)
 	n.force("main", gossipstate.Mutation{Key: key, Withdraw: true})

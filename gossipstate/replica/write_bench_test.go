@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store"
@@ -47,9 +48,15 @@ func BenchmarkSet(b *testing.B) {
 // writable returns a topic of a replica that has a store and no peers.
 func writable(b *testing.B) *Topic {
 	b.Helper()
-	st, _, err := store.Open(filepath.Join(b.TempDir(), "state.db"), time.Now())
-	require.NoError(b, err)
 	h, err := libp2p.New(libp2p.NoListenAddrs)
+	require.NoError(b, err)
+	return writableOn(b, h)
+}
+
+// writableOn returns a topic of a replica that has a store. It closes h when the benchmark ends.
+func writableOn(b *testing.B, h host.Host) *Topic {
+	b.Helper()
+	st, _, err := store.Open(filepath.Join(b.TempDir(), "state.db"), time.Now())
 	require.NoError(b, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	gossip, err := pubsub.NewGossipSub(ctx, h)
@@ -70,4 +77,57 @@ func writable(b *testing.B) *Topic {
 	topic, err := r.Topic("main")
 	require.NoError(b, err)
 	return topic
+}
+
+// BenchmarkOverwrite measures three connected nodes with stores, each with one writer. If they write the same keys, most
+// writes replace a value that is not stored yet, and so store a batch first.
+func BenchmarkOverwrite(b *testing.B) {
+	for _, keys := range []string{"separate", "same"} {
+		b.Run("keys="+keys, func(b *testing.B) {
+			topics := connectedWritables(b, 3)
+			b.ResetTimer()
+			var wg sync.WaitGroup
+			for i, topic := range topics {
+				prefix := "app"
+				if keys == "separate" {
+					prefix = fmt.Sprint("app", i)
+				}
+				wg.Go(func() {
+					for n := range b.N {
+						if _, err := topic.Set(b.Context(), fmt.Sprint(prefix, "/", n%10), []byte(fmt.Sprint(n)), WriteOptions{}); err != nil {
+							b.Error(err)
+						}
+					}
+				})
+			}
+			wg.Wait()
+			b.ReportMetric(float64(len(topics)*b.N)/b.Elapsed().Seconds(), "writes/s")
+		})
+	}
+}
+
+// connectedWritables returns the topics of n replicas on loopback, once each has received a write of all others.
+func connectedWritables(b *testing.B, n int) (topics []*Topic) {
+	b.Helper()
+	var hosts []host.Host
+	for i := range n {
+		h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+		require.NoError(b, err)
+		topics = append(topics, writableOn(b, h))
+		for _, other := range hosts {
+			require.NoError(b, h.Connect(b.Context(), *host.InfoFromHost(other)))
+		}
+		hosts = append(hosts, h)
+		_, err = topics[i].Set(b.Context(), fmt.Sprint("ready/", i), nil, WriteOptions{})
+		require.NoError(b, err)
+	}
+	for _, topic := range topics {
+		for i := range n {
+			require.Eventually(b, func() bool {
+				_, err := topic.Get(b.Context(), fmt.Sprint("ready/", i), "")
+				return err == nil
+			}, time.Minute, 10*time.Millisecond)
+		}
+	}
+	return topics
 }

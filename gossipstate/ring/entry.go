@@ -20,14 +20,14 @@ const (
 	MaxWeight    = 64 // a member's score takes one hash per unit of weight
 	MaxReplicas  = 16 // the longest preference list
 	MaxRings     = 16 // the rings of one node
-	MaxDownAfter = 30 * 24 * time.Hour
+	maxDownAfter = 30 * 24 * time.Hour
 )
 
 var (
 	// ErrInvalid is wrapped by the errors for an argument that is out of range.
 	ErrInvalid = errors.New("invalid ring argument")
-	// ErrMalformed is wrapped by the errors of Decode.
-	ErrMalformed = errors.New("malformed ring entry")
+	// errMalformed is wrapped by the errors of Decode.
+	errMalformed = errors.New("malformed ring entry")
 )
 
 // Options are the settings with which a node joins a ring. Start from DefaultOptions.
@@ -37,7 +37,7 @@ type Options struct {
 	// Zone names a failure domain, such as a rack. The replicas of a key are spread over zones before weights count. It is "" or a name
 	// that gossipstate.CheckName accepts. All members with "" form one zone.
 	Zone string
-	// DownAfter is how long the member remains an owner after it has died or stopped: 0 to MaxDownAfter, in whole milliseconds.
+	// DownAfter is how long the member remains an owner after it has died or stopped: 0 to maxDownAfter, in whole milliseconds.
 	DownAfter time.Duration
 	// Handoff makes the member copy its partitions before it serves them, and stay until the others have copied them when it leaves.
 	// The application must then report its progress by calling Ready.
@@ -52,8 +52,8 @@ func (o Options) Validate() error {
 	switch {
 	case o.Weight < 1 || o.Weight > MaxWeight:
 		return fmt.Errorf("%w: the weight is %d; it must be 1 to %d", ErrInvalid, o.Weight, MaxWeight)
-	case o.DownAfter < 0 || o.DownAfter > MaxDownAfter || o.DownAfter%time.Millisecond != 0:
-		return fmt.Errorf("%w: down-after is %s; it must be 0 to %.0fh, in whole milliseconds", ErrInvalid, o.DownAfter, MaxDownAfter.Hours())
+	case o.DownAfter < 0 || o.DownAfter > maxDownAfter || o.DownAfter%time.Millisecond != 0:
+		return fmt.Errorf("%w: down-after is %s; it must be 0 to %.0fh, in whole milliseconds", ErrInvalid, o.DownAfter, maxDownAfter.Hours())
 	case o.Zone != "":
 		return gossipstate.CheckName("zone", o.Zone)
 	}
@@ -137,10 +137,10 @@ func bitIf(set bool, bit byte) byte {
 	return 0
 }
 
-// Decode is the inverse of Entry.Encode. It ignores unknown flags and trailing bytes. The error is ErrMalformed.
+// Decode is the inverse of Entry.Encode. It ignores unknown flags and trailing bytes. The error is errMalformed.
 func Decode(b []byte) (Entry, error) {
 	if len(b) < headerSize || len(b) < headerSize+int(b[3]) {
-		return Entry{}, fmt.Errorf("%w: it is truncated at %d bytes", ErrMalformed, len(b))
+		return Entry{}, fmt.Errorf("%w: it is truncated at %d bytes", errMalformed, len(b))
 	}
 	e := Entry{
 		Options: Options{
@@ -150,10 +150,10 @@ func Decode(b []byte) (Entry, error) {
 		State: State(b[0]), Settled: b[1]&flagSettled != 0, Epoch: binary.BigEndian.Uint64(b[8:]), Ready: Fingerprint(b[16:headerSize]),
 	}
 	if e.State < Joining || e.State > Drained {
-		return Entry{}, fmt.Errorf("%w: unknown %s", ErrMalformed, e.State)
+		return Entry{}, fmt.Errorf("%w: unknown %s", errMalformed, e.State)
 	}
 	if err := e.Validate(); err != nil {
-		return Entry{}, fmt.Errorf("%w: %v", ErrMalformed, err)
+		return Entry{}, fmt.Errorf("%w: %v", errMalformed, err)
 	}
 	return e, nil
 }

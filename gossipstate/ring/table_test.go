@@ -176,13 +176,13 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 	valid := NewEntry(Options{Weight: 2, Zone: "a", DownAfter: time.Minute}, 7).Encode()
 	for n := range valid {
 		_, err := Decode(valid[:n])
-		require.ErrorIs(t, err, ErrMalformed)
+		require.ErrorIs(t, err, errMalformed)
 	}
 	for _, c := range [][2]byte{{0, 0}, {0, 5}, {2, 0}, {2, MaxWeight + 1}, {3, 2}, {4, 0xff}, {headerSize, 0x1b}} {
 		b := slices.Clone(valid)
 		b[c[0]] = c[1]
 		_, err := Decode(b)
-		require.ErrorIs(t, err, ErrMalformed, "byte %d = %d", c[0], c[1])
+		require.ErrorIs(t, err, errMalformed, "byte %d = %d", c[0], c[1])
 	}
 	extended := append(slices.Clone(valid), "more"...)
 	extended[1] |= 0x80
@@ -197,7 +197,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := Decode(b)
 		if err != nil {
-			require.ErrorIs(t, err, ErrMalformed)
+			require.ErrorIs(t, err, errMalformed)
 			return
 		}
 		again, err := Decode(e.Encode())

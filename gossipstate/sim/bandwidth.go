@@ -24,9 +24,9 @@ func (l *line) pass(at time.Duration, bytes int) time.Duration {
 	return l.free
 }
 
-// SetBandwidth limits all that a node sends and receives, in bytes per second. 0 removes a limit. Frames wait in an unbounded
+// setBandwidth limits all that a node sends and receives, in bytes per second. 0 removes a limit. Frames wait in an unbounded
 // queue; packet headers and compression are not modelled.
-func (s *Sim) SetBandwidth(node, up, down int) {
+func (s *Sim) setBandwidth(node, up, down int) {
 	s.nodes[node].uplink.rate, s.nodes[node].downlink.rate = up, down
 }
 

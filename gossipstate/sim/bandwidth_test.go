@@ -24,7 +24,7 @@ func (w *world) writeLarge(node, values int) {
 }
 
 func (o *ordeal) writeOverSlowLink() {
-	o.SetBandwidth(1, slowRate, slowRate)
+	o.setBandwidth(1, slowRate, slowRate)
 	o.writeLarge(o.steps%2, 20)
 }
 
@@ -63,7 +63,7 @@ func TestStateCrossesASlowDownlinkAboutOnce(t *testing.T) {
 			w.writeLarge(1+i, 180/writers)
 		}
 		w.awaitKeys(180)
-		w.SetBandwidth(0, slowRate, slowRate)
+		w.setBandwidth(0, slowRate, slowRate)
 		w.Restart(0, true)
 		require.Less(t, w.awaitKeys(180), 1.5)
 	})
@@ -72,7 +72,7 @@ func TestStateCrossesASlowDownlinkAboutOnce(t *testing.T) {
 func TestLargeWriteCrossesASlowUplinkAboutOnce(t *testing.T) {
 	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
-		w.SetBandwidth(0, slowRate, 0)
+		w.setBandwidth(0, slowRate, 0)
 		w.writeLarge(0, 100)
 		require.Less(t, w.awaitKeys(100), 1.7)
 	})
@@ -82,7 +82,7 @@ func TestSlowReceiversOfAFastWriterDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
 		for _, e := range w.nodes[0].edges {
-			w.SetBandwidth(e.nodes[1-e.side(w.nodes[0])].index, 0, slowRate)
+			w.setBandwidth(e.nodes[1-e.side(w.nodes[0])].index, 0, slowRate)
 		}
 		w.writeLarge(0, 100)
 		require.Less(t, w.awaitKeys(100), 2.0, "two transfers in a row")
@@ -95,8 +95,24 @@ func TestNewNodeMovesOnFromASlowSource(t *testing.T) {
 		w.Kill(0)
 		w.writeLarge(1, 100)
 		w.awaitKeys(100)
-		w.SetBandwidth(1, slowRate, 0)
+		w.setBandwidth(1, slowRate, 0)
 		w.Restart(0, true)
 		require.Less(t, w.awaitKeys(100), 0.5)
+	})
+}
+
+// Syncs go on beside the transfer. The owner's digest changes meanwhile, so they cannot tell its hash from that of a new owner.
+func TestBacklogOfAWriterThatGoesOnCrossesASlowUplinkAboutOnce(t *testing.T) {
+	t.Parallel()
+	seeds(t, 3, func(t *testing.T, seed uint64) {
+		const backlog, period = 80, 45 * time.Second
+		w := distant(t, seed, 3)
+		w.setBandwidth(0, slowRate, 0)
+		before := w.counters(0)
+		w.writeLarge(0, backlog)
+		behind := w.stream(1, period)
+		after := w.counters(0)
+		require.LessOrEqual(t, behind[len(behind)-1], 1)
+		require.Less(t, float64(after.Bytes()-before.Bytes())/(backlog*valueSize+4000*period.Seconds()), 1.4, "copies")
 	})
 }

@@ -25,7 +25,7 @@ func (b *beatLink) Fingerprint(topic string) uint64 {
 }
 
 func (b *beatLink) Pushing(topic string, now time.Time) bool {
-	return topic == Main && b.p.topic[mainTopic].Tree.Active(now)
+	return topic == mainTopicName && b.p.topic[mainTopic].Tree.Active(now)
 }
 
 func (b *beatLink) Omits(topic string) bool { return b.p.Lists.Omits(b.link.Owner, topic) }

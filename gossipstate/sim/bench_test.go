@@ -16,7 +16,7 @@ func started(b *testing.B, n int) *world {
 	w := newWorld(b, DefaultConfig(1, n))
 	w.start()
 	w.run(5 * time.Second)
-	w.ResetSpread()
+	w.resetSpread()
 	return w
 }
 
@@ -42,7 +42,7 @@ func BenchmarkSpread(b *testing.B) {
 				}, "the value on all nodes")
 				writes++
 			}
-			spread, after := w.Spread(), w.Total()
+			spread, after := w.currentSpread(), w.Total()
 			b.ReportMetric(float64(total.Milliseconds())/float64(writes), "virtual-ms/write")
 			b.ReportMetric(float64(spread.MaxHops), "max-hops")
 			b.ReportMetric(float64(spread.Hops)/float64(spread.First), "mean-hops")
@@ -142,14 +142,14 @@ func runNetwork(b *testing.B, n int) {
 	w := newWorld(b, cfg)
 	began := time.Now()
 	joined := w.within(time.Minute, func() bool {
-		return w.Published(0) && len(w.Members(0)) == w.members() && w.Converged()
+		return w.published(0) && len(w.Members(0)) == w.members() && w.Converged()
 	}, "all know all members")
 	w.run(5 * time.Second)
-	w.ResetSpread()
+	w.resetSpread()
 	before := w.Total()
 	w.set(0, "color", "teal")
 	spread := w.within(20*time.Second, w.Converged, "all have the write")
-	after, rumor := w.Total(), w.Spread()
+	after, rumor := w.Total(), w.currentSpread()
 	if w.Now() < time.Minute {
 		w.run(time.Minute - w.Now())
 	}

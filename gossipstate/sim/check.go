@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -284,7 +284,7 @@ func (p *process) sawTransition(tr *liveness.Transition) {
 	}
 	proof, _ := p.Live.Proof(tr.Owner)
 	if len(s.seen) < maxSeen {
-		s.seen = append(s.seen, Seen{
+		s.seen = append(s.seen, sighting{
 			At: s.clock, By: p.node.index, Member: m.index, From: tr.From, To: tr.To, Generation: proof.Generation,
 		})
 	}
@@ -309,9 +309,9 @@ func (s *Sim) proofTime() time.Duration {
 	return 2*period + 10*(s.cfg.Liveness.BeatInterval+s.cfg.Latency+s.cfg.Jitter)
 }
 
-// CheckConverged returns an error if the running nodes have not converged: if their copies differ, or if equal replicas would still send
+// checkConverged returns an error if the running nodes have not converged: if their copies differ, or if equal replicas would still send
 // each other data.
-func (s *Sim) CheckConverged() error {
+func (s *Sim) checkConverged() error {
 	var first *process
 	for _, n := range s.nodes {
 		p := n.proc

@@ -25,14 +25,14 @@ func TestFullNodesAreCurrentOnlyOnceTheyHaveAllKeys(t *testing.T) {
 		for i := range w.members() {
 			w.set(i, fmt.Sprint("~/", i), strings.Repeat("x", largest))
 		}
-		current := func(n *node) bool { return n.proc.Contact.Results[Main].State == contact.Current }
+		current := func(n *node) bool { return n.proc.Contact.Results[mainTopicName].State == contact.Current }
 		w.within(time.Minute, func() bool { return !slices.ContainsFunc(w.nodes, current) }, "no node is current")
 		w.run(memory.LackingFor + time.Minute)
 
 		w.Kill(1)
 		w.Restart(1, false)
 		w.within(time.Minute, func() bool {
-			return w.Published(1) && w.nodes[1].proc.Contact.Results[Main].Incomplete
+			return w.published(1) && w.nodes[1].proc.Contact.Results[mainTopicName].Incomplete
 		}, "the restarted node is incomplete again")
 		require.NotEmpty(t, w.nodes[1].proc.rejections)
 

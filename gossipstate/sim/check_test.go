@@ -25,17 +25,17 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 		}, "the copy of node 1 on main at generation"},
 		"a copy that goes back": {func(w *world) {
 			for _, n := range w.nodes[1:] {
-				n.proc.topic[mainTopic].heldOf(w.nodes[0]).said = &said{item: wire.Item{Generation: w.Generation(0) + 1}}
+				n.proc.topic[mainTopic].heldOf(w.nodes[0]).said = &said{item: wire.Item{Generation: w.generationOf(0) + 1}}
 			}
 			w.set(0, "color", "teal")
 		}, "the copy of node 0 went back"},
 		"a key that was not written": {func(w *world) {
 			p := w.nodes[2].proc
 			t := p.topic[mainTopic]
-			pending, err := t.State.Prepare(p.Me.On(Main, true), []gossipstate.Mutation{{Key: "x"}}, driver{p}.Sign, w.now(), 0)
+			pending, err := t.State.Prepare(p.Me.On(mainTopicName, true), []gossipstate.Mutation{{Key: "x"}}, driver{p}.Sign, w.now(), 0)
 			require.NoError(w.t, err)
 			t.State.Install(pending)
-			p.Disk.Rewrite(Main, p.Self)
+			p.Disk.Rewrite(mainTopicName, p.Self)
 			*t.heldOf(p.node) = moment{}
 			_ = w.Set(2, "y", "")
 		}, `node 2 signs "x"`},
@@ -49,7 +49,7 @@ func TestInvariantViolationsAreDetected(t *testing.T) {
 		}, "node 3 calls node 1 dead (a bug), which runs and is connected"},
 		"equal nodes that differ": {func(w *world) {
 			w.nodes[3].proc.topic[members].State.Drop(w.nodes[1].id)
-			require.ErrorContains(w.t, w.CheckConverged(), "hold different copies on members")
+			require.ErrorContains(w.t, w.checkConverged(), "hold different copies on members")
 		}, "hold different copies on members"},
 		"an update changed nothing": {func(w *world) {
 			t := w.nodes[0].proc.topic[members]

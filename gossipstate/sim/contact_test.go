@@ -35,7 +35,7 @@ func TestNewDiskIsNotCurrentWithoutAStartingPeer(t *testing.T) {
 				p := w.nodes[wiped].proc
 				w.within(time.Minute, func() bool { return hasState(p, wire.Members) }, "the member list")
 				require.True(t, p.IsMember(w.nodes[holder].id), w.seed())
-				w.within(time.Minute, func() bool { return hasState(p, Main) }, "the keys")
+				w.within(time.Minute, func() bool { return hasState(p, mainTopicName) }, "the keys")
 				_, found := w.Get(wiped, "key", holder)
 				require.True(t, found, w.seed())
 			})
@@ -67,7 +67,7 @@ func TestNodeIsNotCurrentWithoutAStartingPeerThatHasJoinedItsTopic(t *testing.T)
 				w.Restart(absent, false)
 				w.Restart(joiner, false)
 
-				w.within(time.Minute, func() bool { return hasState(w.nodes[absent].proc, Main) }, "the keys")
+				w.within(time.Minute, func() bool { return hasState(w.nodes[absent].proc, mainTopicName) }, "the keys")
 				_, found := w.Get(absent, "key", joiner)
 				require.True(t, found, w.seed())
 			})

@@ -19,7 +19,7 @@ func TestWriteReachesAllNodesWithinAFewHops(t *testing.T) {
 		w := newWorld(t, DefaultConfig(seed, nodes))
 		w.start()
 		w.awaitTrees()
-		w.ResetSpread()
+		w.resetSpread()
 		w.set(7, "color", "teal")
 		took := w.within(time.Second, func() bool {
 			for i := range w.nodes {
@@ -33,7 +33,7 @@ func TestWriteReachesAllNodesWithinAFewHops(t *testing.T) {
 		// jitter.
 		require.Less(t, took, 5*(w.cfg.Latency+w.cfg.Jitter), w.seed())
 		w.run(time.Second)
-		spread := w.Spread()
+		spread := w.currentSpread()
 		require.Equal(t, uint64(nodes-1), spread.First, w.seed())
 		require.LessOrEqual(t, spread.MaxHops, 6, w.seed())
 		require.LessOrEqual(t, spread.Redundant, uint64(nodes*8-nodes+1), "at most once over each link in each direction; %s", w.seed())
@@ -209,11 +209,11 @@ func TestRumorThatSkipsADroppedTombstoneIsAGap(t *testing.T) {
 		w.run(time.Second)
 		w.del(3, "~/gone")
 		w.run(10 * time.Second)
-		before := w.Counters(5)
+		before := w.counters(5)
 		w.Heal()
 		w.set(3, "~/other", "y")
 		w.run(100 * time.Millisecond)
-		require.Greater(t, w.Counters(5).Gaps, before.Gaps, w.seed())
+		require.Greater(t, w.counters(5).Gaps, before.Gaps, w.seed())
 		w.converge(1)
 	})
 }
@@ -241,9 +241,9 @@ func (p *play) actions() map[string]func(*rapid.T) {
 			p.run(rapid.SampledFrom([]time.Duration{20, 100, 700, 3000}).Draw(t, "ms") * time.Millisecond)
 		},
 		"kill":  func(t *rapid.T) { p.Kill(p.node(t)) },
-		"leave": func(t *rapid.T) { p.Leave(p.node(t)) },
+		"leave": func(t *rapid.T) { p.leaveNetwork(p.node(t)) },
 		"freeze": func(t *rapid.T) {
-			p.Freeze(p.node(t), rapid.SampledFrom([]time.Duration{1, 5}).Draw(t, "s")*time.Second)
+			p.freezeNode(p.node(t), rapid.SampledFrom([]time.Duration{1, 5}).Draw(t, "s")*time.Second)
 		},
 		"start": func(t *rapid.T) {
 			if node := p.node(t); !p.Up(node) {
@@ -284,7 +284,7 @@ func (p *play) lose(t *rapid.T) {
 
 // known reports whether all nodes that run hold what a running node wrote last, and one other does.
 func (p *play) known(node int) bool {
-	if !p.Published(node) || p.Sim.nodes[node].isFrozen() {
+	if !p.published(node) || p.Sim.nodes[node].isFrozen() {
 		return false
 	}
 	others := 0

@@ -4,17 +4,17 @@ package sim
 
 import "time"
 
-// CPU holds the processing times of a node. With the zero CPU, which every node has at first, processing takes no time.
-type CPU struct {
+// cpuModel holds the processing times of a node. With the zero value, which every node has at first, processing takes no time.
+type cpuModel struct {
 	Event     time.Duration // handling one message, or sending one beat frame
 	Signature time.Duration // making or verifying one; about 60 us on an idle core
 	Entry     time.Duration // writing or applying one
 }
 
-// SetCPU sets the node's processing times from now on, also across restarts. Work that arrives while the node is busy waits in a queue.
+// setCPU sets the node's processing times from now on, also across restarts. Work that arrives while the node is busy waits in a queue.
 // Timers bypass that queue, as they do in the Go scheduler. Negative times count as 0.
-func (s *Sim) SetCPU(node int, cpu CPU) {
-	s.nodes[node].costs = CPU{max(cpu.Event, 0), max(cpu.Signature, 0), max(cpu.Entry, 0)}
+func (s *Sim) setCPU(node int, cpu cpuModel) {
+	s.nodes[node].costs = cpuModel{max(cpu.Event, 0), max(cpu.Signature, 0), max(cpu.Entry, 0)}
 }
 
 // runQueue holds the work that waits for the CPU of a process.

@@ -22,8 +22,8 @@ func eventful(t *testing.T, change func(*Config)) *world {
 	}
 	w.Partition([]int{1, 2, 3})
 	w.Kill(4)
-	w.Freeze(5, 3*time.Second)
-	w.Leave(6)
+	w.freezeNode(5, 3*time.Second)
+	w.leaveNetwork(6)
 	w.run(8 * time.Second)
 	w.Heal()
 	w.Restart(4, true)
@@ -37,8 +37,8 @@ func TestSameSeedGivesTheSameRun(t *testing.T) {
 	require.Equal(t, a.Trace(), b.Trace())
 	require.Equal(t, a.Events(), b.Events())
 	require.Equal(t, a.Total(), b.Total())
-	require.Equal(t, a.Fingerprints(), b.Fingerprints())
-	require.Equal(t, a.Transitions(), b.Transitions())
+	require.Equal(t, a.fingerprints(), b.fingerprints())
+	require.Equal(t, a.transitions(), b.transitions())
 	other := eventful(t, func(c *Config) { c.Seed++ })
 	require.NotEqual(t, a.Trace(), other.Trace())
 }

@@ -15,7 +15,7 @@
 // or must not change it, the copy must be one that the owner signed and must not be older than before. After every write, the
 // namespace must match the operations that produced it. Every copy on a disk must be one that its owner signed.
 // After every status change, no running and connected node may be reported
-// dead; this check is skipped while [Config.Loss] or [Config.Break] is set. [Sim.CheckConverged] checks whole states: equal replicas
+// dead; this check is skipped while [Config.Loss] or [Config.Break] is set. Sim.checkConverged checks whole states: equal replicas
 // must have equal counts and nothing to send to each other. After every event, a node that lacks an update which it has
 // rejected must not be current.
 //
@@ -25,7 +25,7 @@
 // # Membership and load
 //
 // Package replica and this package drive the same membership engine, which makes every decision between a beat frame and a verdict,
-// and feed the same load meter. [Sim.SetCPU] gives a node a cost for each message, signature and entry. Work then waits in a queue,
+// and feed the same load meter. Sim.setCPU gives a node a cost for each message, signature and entry. Work then waits in a queue,
 // and that wait slows the node's rumors and its failure detector as in a real process. To measure a change to either, run
 //
 //	go test ./gossipstate/sim -run '^$' -bench Scenarios -benchtime 5x -seed 100 -members 32
@@ -41,7 +41,7 @@
 // # What is not modelled
 //
 // Network and host:
-//   - Bandwidth is unlimited, except after Sim.SetBandwidth.
+//   - Bandwidth is unlimited, except after Sim.setBandwidth.
 //   - Nodes do not share a CPU, a node's run queue has no limit or priorities, and writers never wait.
 //   - Sizes are those of the wire encoding, without the headers of pubsub, streams and transports.
 //   - There is no discovery, NAT, relay, connection manager or resource manager. The overlay is fixed, and a lost link is redialled.
@@ -64,4 +64,6 @@
 //
 // There are two topics, and no history, export or import. Only this package's own tests use an access list, watches, small memory
 // budgets, full disks, readers, grouped commits, and nodes that join or leave a topic.
+//
+// Not a supported API: it may change in any release.
 package sim

@@ -11,9 +11,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -37,7 +37,7 @@ func (p *process) holderConfig() holder.Config {
 	n, c := p.node, &p.s.cfg
 	private := c.Liveness.Trusting || p.s.authority != nil
 	cfg := holder.Config{
-		Self: n.id, Network: Network, Store: diskStore{p}, Tracer: driver{p},
+		Self: n.id, Network: networkName, Store: diskStore{p}, Tracer: driver{p},
 		Follower: n.follows, MayRead: n.readsFeed, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Retention:  keeper.Retention{Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL},
@@ -48,7 +48,7 @@ func (p *process) holderConfig() holder.Config {
 		cfg.FirstSync = 0 // it does not wait to be told that its empty state is current
 	}
 	if !n.lacksMain {
-		cfg.Topics = []string{Main}
+		cfg.Topics = []string{mainTopicName}
 	}
 	if p.s.authority != nil {
 		cfg.Authorities = []wire.ID{p.s.authority.id}
@@ -67,7 +67,7 @@ func (d driver) ExpectsPeers(empty bool) bool { return empty && !d.p.node.isFoun
 func (driver) Unreachable(string) []wire.ID   { return nil }
 
 func (d driver) Topics() []string          { return d.p.node.topics() }
-func (d driver) HasLeft(topic string) bool { return topic == Main && d.p.node.lacksMain }
+func (d driver) HasLeft(topic string) bool { return topic == mainTopicName && d.p.node.lacksMain }
 
 func (d driver) readClock() wallclock.Reading {
 	return wallclock.Reading{Wall: d.Wall(d.Now()), Uptime: d.p.s.clock - d.p.began}
@@ -133,7 +133,7 @@ func (d driver) Applied(tt *holder.Topic, old, current *wire.Digest, a holder.Ar
 }
 
 func (d driver) Notify(tt *holder.Topic, events []gossipstate.Event, cause holder.Cause) {
-	if w := d.p.s.watcher; w != nil && tt.Name == Main && len(events) > 0 {
+	if w := d.p.s.watcher; w != nil && tt.Name == mainTopicName && len(events) > 0 {
 		w.changed(d.p, events, cause)
 	}
 }
@@ -166,8 +166,8 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, _ time.
 	d.p.clock.CompareWith(neighbours, alone, d.readClock())
 }
 
-func (d driver) ResumeClock(lead time.Duration) { d.p.clock.Resume(lead) }
-func (d driver) FollowTime(member time.Time)    { d.p.clock.Follow(member, d.readClock()) }
+func (d driver) AssumeLead(lead time.Duration) { d.p.clock.Assume(lead) }
+func (d driver) FollowTime(member time.Time)   { d.p.clock.Follow(member, d.readClock()) }
 
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 	p := d.p

@@ -51,7 +51,7 @@ func churn(t tester, nodes int) {
 // requireNobodyReappears checks that no node adds the same member to its table twice.
 func (w *world) requireNobodyReappears(first map[[2]int]bool) {
 	w.t.Helper()
-	for _, seen := range w.Transitions() {
+	for _, seen := range w.transitions() {
 		if pair := [2]int{seen.By, seen.Member}; seen.From == 0 {
 			if first[pair] {
 				require.Fail(w.t, "a node is listed again", "by %d: %d at %s; %s", seen.By, seen.Member, seen.At, w.seed())

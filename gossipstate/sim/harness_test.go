@@ -69,7 +69,7 @@ func (w *world) run(d time.Duration) {
 // within runs until done returns true, and fails if that takes longer than d.
 func (w *world) within(d time.Duration, done func() bool, what string) time.Duration {
 	w.t.Helper()
-	took, ok, err := w.RunUntil(d, done)
+	took, ok, err := w.runUntil(d, done)
 	require.NoError(w.t, err)
 	if !ok {
 		require.Fail(w.t, "not within "+d.String()+": "+what, w.seed())
@@ -137,7 +137,7 @@ const largest = 32 << 10 // the largest value that load writes, in bytes
 func (w *world) converge(rounds int) time.Duration {
 	w.t.Helper()
 	took := w.within(time.Duration(rounds)*w.cfg.AntiEntropy, w.Converged, fmt.Sprintf("one state after %d rounds", rounds))
-	require.NoError(w.t, w.CheckConverged())
+	require.NoError(w.t, w.checkConverged())
 	w.requireClaims()
 	return took
 }
@@ -146,7 +146,7 @@ func (w *world) converge(rounds int) time.Duration {
 func (w *world) requireQuiet() {
 	w.t.Helper()
 	w.run(80 * time.Second) // wait for messages in flight, and for withdrawals, which are delayed by a minute
-	before, pushed, lists, main := w.Total(), w.Spread(), w.graphVersions(), w.versionsOnMain()
+	before, pushed, lists, main := w.Total(), w.currentSpread(), w.graphVersions(), w.versionsOnMain()
 	w.run(policy.IdleSyncEvery + 2*w.cfg.AntiEntropy)
 	require.Equal(w.t, main, w.versionsOnMain(), w.seed())
 	if w.graphVersions() != lists {
@@ -157,7 +157,7 @@ func (w *world) requireQuiet() {
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())
 	const framesOfOneSample = 4 // each end of a connection asks for an acknowledgement, to measure the round trip
 	require.LessOrEqual(w.t, after.Pushes-before.Pushes, uint64(framesOfOneSample*len(w.edges)), w.seed())
-	require.Equal(w.t, pushed, w.Spread(), w.seed())
+	require.Equal(w.t, pushed, w.currentSpread(), w.seed())
 	require.Equal(w.t, before.Stale, after.Stale, w.seed())
 	require.Equal(w.t, before.Pulls, after.Pulls, w.seed())
 	syncs := after.Syncs - before.Syncs
@@ -171,11 +171,11 @@ func (w *world) write(node int, key, value string, deleted bool) {
 	w.t.Helper()
 	state := w.State(node)
 	if state == nil {
-		require.ErrorIs(w.t, w.Set(node, key, value), ErrNotRunning)
+		require.ErrorIs(w.t, w.Set(node, key, value), errNotRunning)
 		return
 	}
 	winner := state.Get(key)
-	if !gossipstate.Shared(Main, key) {
+	if !gossipstate.Shared(mainTopicName, key) {
 		winner = state.GetOwned(w.nodes[node].id, key)
 	}
 	c := claim{clock: 1, owner: w.nodes[node].id, value: value, deleted: deleted}
@@ -192,7 +192,7 @@ func (w *world) write(node int, key, value string, deleted bool) {
 		err = w.Set(node, key, value)
 	}
 	switch {
-	case err == ErrNotRunning:
+	case err == errNotRunning:
 		return
 	case deleted && !winner.Live():
 		require.ErrorIs(w.t, err, gossipstate.ErrNotFound, w.seed())
@@ -200,7 +200,7 @@ func (w *world) write(node int, key, value string, deleted bool) {
 	}
 	require.NoError(w.t, err, w.seed())
 	w.writes++
-	if !gossipstate.Shared(Main, key) {
+	if !gossipstate.Shared(mainTopicName, key) {
 		w.owned[ownedKey{node, key}] = c
 		return
 	}

@@ -80,7 +80,7 @@ var knownFaults = map[string]func(f *fleet, n []*node){
 func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
 	t.Parallel()
 	for name, history := range knownFaults {
-		run := func(nodes int, prepare func(*fleet)) *Violation {
+		run := func(nodes int, prepare func(*fleet)) *violationError {
 			f := newFleet(1, nodes, true)
 			prepare(f)
 			f.form()

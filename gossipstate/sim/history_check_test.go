@@ -130,7 +130,7 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 	var err error
 	valid := false
 	if c.together {
-		valid, err = p.WriteTogether(p.Topic(Main), mutations, c.s.now())
+		valid, err = p.WriteTogether(p.Topic(mainTopicName), mutations, c.s.now())
 	}
 	if !valid {
 		err = c.s.Write(p.node.index, mutations...)
@@ -139,12 +139,10 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 	if err != nil {
 		return nil
 	}
-	c.disk[p.node] = maps.Clone(c.disk[p.node]) // a node stores its own writes at once
+	c.disk[p.node] = maps.Clone(c.disk[p.node]) // a node stores its own writes at once, with the entries that they replace
 	for _, w := range made {
 		c.noteReceived(p, w.key)
-		stored := c.memory[p.node][w.key]
-		stored.held = c.disk[p.node][w.key].held.with(w, nil) // the entries that w replaces wait for the next batch
-		c.disk[p.node][w.key] = stored
+		c.disk[p.node][w.key] = c.memory[p.node][w.key]
 	}
 	return made
 }

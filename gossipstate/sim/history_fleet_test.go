@@ -66,7 +66,7 @@ func (f *fleet) form() {
 		f.grant(n)
 	}
 	if f.machines[len(f.machines)-1].readsFeed {
-		publish, _ := f.editableList().Publish(Main) // the name is valid
+		publish, _ := f.editableList().Publish(mainTopicName) // the name is valid
 		f.editList(publish)
 	}
 	f.wait(10 * time.Second)
@@ -276,7 +276,7 @@ func (f *fleet) stop(n *node) bool {
 		return false
 	}
 	f.note("", "stop n%d", n.index)
-	f.s.Leave(n.index)
+	f.s.leaveNetwork(n.index)
 	return true
 }
 
@@ -301,7 +301,7 @@ func (f *fleet) heal() bool {
 
 func (f *fleet) snapshot(n *node) bool {
 	f.snapshots[n] = diskSnapshot{
-		backup: f.s.Backup(n.index), readings: f.disk[n], at: f.s.Now(),
+		backup: f.s.backupDisk(n.index), readings: f.disk[n], at: f.s.Now(),
 	}
 	return true
 }

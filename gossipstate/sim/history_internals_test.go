@@ -70,7 +70,7 @@ func checksumOf(p *process) uint64 { return p.topic[mainTopic].sum }
 // accessListOf returns nil in an open network.
 func accessListOf(p *process) *gossipstate.Access { return p.Access() }
 
-func keysAtRiskOn(p *process) []string { return p.Life.AtRisk(Main, p.s.now()) }
+func keysAtRiskOn(p *process) []string { return p.Life.AtRisk(mainTopicName, p.s.now()) }
 
 // mustCommit makes a change that the node may not refuse.
 func mustCommit(p *process, topic int, mutations ...gossipstate.Mutation) {
@@ -95,16 +95,16 @@ func setMain(p *process, tt *holder.Topic) {
 
 // leaveMain takes the steps of replica.Replica.LeaveTopic that follow the confirmation.
 func leaveMain(p *process) error {
-	tt, now := p.Topic(Main), p.s.now()
+	tt, now := p.Topic(mainTopicName), p.s.now()
 	if err := p.LeaveTopic(tt, now); err != nil {
 		return err
 	}
 	setMain(p, p.UnloadTopic(tt))
 	p.node.lacksMain, p.node.lost = true, true // peers give its own copy back if it joins again
 	for _, item := range tt.State.Items() {
-		p.Disk.Rewrite(Main, item.Owner)
+		p.Disk.Rewrite(mainTopicName, item.Owner)
 	}
-	p.Life.Erase(Main)
+	p.Life.Erase(mainTopicName)
 	err := p.Disk.StoreChangedOwn(now)
 	for p.Disk.FlushNow(now); p.batch != nil; {
 		p.writeBatch()
@@ -114,19 +114,19 @@ func leaveMain(p *process) error {
 
 // joinMain takes the steps of replica.Replica.JoinTopic.
 func joinMain(p *process) error {
-	tt, err := p.CreateTopic(Main, p.s.now())
+	tt, err := p.CreateTopic(mainTopicName, p.s.now())
 	if err != nil {
 		return err
 	}
 	setMain(p, tt)
 	p.node.lacksMain = false
 	restore := func(c store.Copy) error { return p.Restore(tt, &c) }
-	return errors.Join(p.LoadNotes(Main), diskStore{p}.Load(Main, restore), p.LoadRecords(tt), p.JoinTopic(tt, p.s.now()))
+	return errors.Join(p.LoadNotes(mainTopicName), diskStore{p}.Load(mainTopicName, restore), p.LoadRecords(tt), p.JoinTopic(tt, p.s.now()))
 }
 
 // readFeed runs one feed stream, which takes no time.
 func readFeed(reader, member *process) error {
-	hello := &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: Main}}}
+	hello := &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: mainTopicName}}}
 	answers, err := member.AnswerReader(&wire.SyncFrame{Hello: hello}, member.s.now())
 	if err != nil {
 		return err
@@ -156,9 +156,9 @@ func takeFeedFrame(reader *process, s *holder.Sync, m *syncer.Machine, f *wire.S
 	if err := m.Receive(f); err != nil || f.Update == nil {
 		return err
 	}
-	domain := reader.Topic(Main).Domain
+	domain := reader.Topic(mainTopicName).Domain
 	if f.Update.Topic == wire.Members {
-		domain = public.Domain(Network)
+		domain = public.Domain(networkName)
 	}
 	verified, err := wire.Verify(domain, f.Update.Update)
 	if err != nil {

@@ -47,7 +47,7 @@ func (f *fleet) pause(n *node, d time.Duration) bool {
 		return false
 	}
 	f.note("", "pause n%d for %s", n.index, d)
-	f.s.Freeze(n.index, d)
+	f.s.freezeNode(n.index, d)
 	return true
 }
 
@@ -66,7 +66,7 @@ func (f *fleet) setClock(n *node, ahead time.Duration) bool {
 	}
 	f.note("", "the clock of n%d is %s ahead", n.index, ahead)
 	f.latestWall = f.latestWallTime()
-	f.s.SetClock(n.index, ahead)
+	f.s.setWallClock(n.index, ahead)
 	return true
 }
 

@@ -16,7 +16,7 @@ func (f *fleet) checkBudgets() {
 			f.fail(refusesWrites, "", "n%d does not start", n.index)
 			return
 		}
-		if n.proc.Life.Stale(Main) {
+		if n.proc.Life.Stale(mainTopicName) {
 			f.fail(staysStale, "", "n%d is still stale", n.index)
 		}
 		lacking := n.proc.LackingOwners(f.s.now())
@@ -34,7 +34,7 @@ func (f *fleet) checkWriteSpreads(writer *node) {
 		f.fail(refusesWrites, "", "n%d refuses a write: %v", writer.index, err)
 	}
 	for _, n := range f.readers() {
-		_, arrived, _ := f.s.RunUntil(day/4, func() bool {
+		_, arrived, _ := f.s.runUntil(day/4, func() bool {
 			got, _ := f.s.Get(n.index, key, writer.index)
 			return got == value
 		})

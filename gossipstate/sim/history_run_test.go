@@ -15,9 +15,9 @@ type historyRun struct {
 }
 
 type historyResult struct {
-	history   keyHistory // the operations that applied, up to the violation, and its kind
-	violation *Violation // nil if the history passed
-	key       string     // that the violation concerns, if any
+	history   keyHistory      // the operations that applied, up to the violation, and its kind
+	violation *violationError // nil if the history passed
+	key       string          // that the violation concerns, if any
 	trace     uint64
 	excuses   excuseCounts
 }

@@ -97,7 +97,7 @@ func (c *checker) checkVersionSteps(p *process, pending *gossipstate.Pending) {
 		if c.writes[e.Key] != nil && e.Clock > c.topVersion+1 {
 			c.fail(versionJumps, e.Key, "n%d writes version %d, but no shared key has had more than %d", p.node.index, e.Clock, c.topVersion)
 		}
-		if gossipstate.Shared(Main, e.Key) {
+		if gossipstate.Shared(mainTopicName, e.Key) {
 			c.topVersion = max(c.topVersion, e.Clock)
 		}
 	}

@@ -70,7 +70,7 @@ func hasStoredAllOf(other, n *node) bool {
 // leave makes n leave Main and erase it from its disk, if another holder has stored all of it.
 func (f *fleet) leave(n *node) bool {
 	p := n.proc
-	if !acceptsKeys(n) || diskMayFail(p) || p.Life.Orphans(Main) > 0 {
+	if !acceptsKeys(n) || diskMayFail(p) || p.Life.Orphans(mainTopicName) > 0 {
 		return false
 	}
 	if !slices.ContainsFunc(f.holders(n), func(other *node) bool { return hasStoredAllOf(other, n) }) {

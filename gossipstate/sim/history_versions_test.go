@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -89,11 +92,46 @@ func TestPinsCountAgainstTheBudget(t *testing.T) {
 	f.load(writer, 2500, 0) // these fit only in place of the deleted ones
 
 	f.start(away)
-	_, stale, _ := f.s.RunUntil(day/4, func() bool { return away.proc.Life.PinFootprint(Main) > 0 })
+	_, stale, _ := f.s.runUntil(day/4, func() bool { return away.proc.Life.PinFootprint(mainTopicName) > 0 })
 	require.True(t, stale)
 	require.InEpsilon(t, 2*loaded, away.proc.Memory.Footprint(), 0.1)
 	f.wait(day / 4)
 	f.checkBudgets()
 	require.Nil(t, f.s.violation)
 	require.Equal(t, 2500, liveKeysOn(away.proc))
+}
+
+func TestUnrelatedDeleteDoesNotLiftAnOfflineWrite(t *testing.T) {
+	busyKeyDeletedBy := func(node string) string {
+		return strings.Repeat("write "+node+" +busy;", 10) + "write " + node + " -busy; wait 2m;"
+	}
+	own, aged := busyKeyDeletedBy("n1"), fmt.Sprintf("wait %s;", historyTombstoneTTL+time.Minute)
+	for name, history := range map[string]string{
+		"partition":            "nodes: 3;" + own + "partition n1;" + aged,
+		"one of two":           "nodes: 2;" + own + "partition n1;" + aged,
+		"two of five":          "nodes: 5;" + own + "partition n1 n2;" + aged + aged,
+		"private":              "nodes: 3; authority: true;" + own + "partition n1;" + aged,
+		"the others stop":      "nodes: 3;" + own + "stop n0; stop n2;" + aged + "partition n1; start n0; start n2;",
+		"started offline":      "nodes: 3;" + own + "stop n1; partition n1;" + aged + "start n1; wait 2m;",
+		"restarted offline":    "nodes: 3;" + own + "partition n1;" + aged + aged + "power-cut n1; start n1; wait 2m;",
+		"deleted offline":      "nodes: 3; partition n1;" + own + aged + aged,
+		"deleted by another":   "nodes: 3;" + busyKeyDeletedBy("n0") + "partition n1;" + aged + aged,
+		"many deleted offline": "nodes: 3;" + own + "partition n1; wait 2m; load n1 1100; unload n1; wait 20s;",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := shortHistory(t, history+"write n1 +a; wait 20s; write n0 +a; write n0 +a; write n0 +a; settle")
+			r := startRun(h.historySetup, nil)
+			for _, o := range h.operations {
+				r.do(o)
+			}
+			require.Nil(t, r.s.violation)
+			writes := r.writes["a"]
+			require.Len(t, writes, 4)
+			require.Equal(t, wire.Clock(1), writes[0].clock)
+			require.Equal(t, writes[3].clock, mainStateOf(r.machines[1].proc).Get("a").Entry.Clock)
+			r.wait(2 * historyTombstoneTTL)
+			require.Nil(t, mainStateOf(r.machines[1].proc).Get("busy").Entry, "the tombstone goes once the node is back")
+		})
+	}
 }

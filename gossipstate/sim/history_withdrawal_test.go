@@ -23,7 +23,7 @@ func TestValueIsWithdrawnOnlyAfterItsSuccessorIsStored(t *testing.T) {
 		f.set(first, "a")
 		f.wait(spread + delay)
 		f.set(second, "a")
-		_, withdrawn, _ := f.s.RunUntil(time.Minute, func() bool { return !mainStateOf(first.proc).GetOwned(first.id, "a").Live() })
+		_, withdrawn, _ := f.s.runUntil(time.Minute, func() bool { return !mainStateOf(first.proc).GetOwned(first.id, "a").Live() })
 		require.True(t, withdrawn)
 
 		for _, n := range f.machines {

@@ -15,7 +15,7 @@ func TestNodesConvergeDespiteWrongWallClocks(t *testing.T) {
 		cfg := small(seed, 20)
 		w := newWorld(t, cfg)
 		for i := range 20 {
-			w.SetClock(i, time.Duration(i-10)*6*time.Minute)
+			w.setWallClock(i, time.Duration(i-10)*6*time.Minute)
 		}
 		w.start()
 		write := func(round string) {
@@ -30,12 +30,12 @@ func TestNodesConvergeDespiteWrongWallClocks(t *testing.T) {
 		}
 		write("before")
 		const year = 365 * 24 * time.Hour
-		w.SetClock(5, year)
+		w.setWallClock(5, year)
 		write("leapt")
 		w.Restart(5, false) // its generation now dates from next year
 		w.run(cfg.FirstSync)
 		write("restarted")
-		w.SetClock(5, 0)
+		w.setWallClock(5, 0)
 		write("back")
 		w.Restart(5, false)
 		w.run(cfg.FirstSync)
@@ -56,7 +56,7 @@ func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
 	cfg := small(1, 21)
 	cfg.Followers = 1 // a follower makes the members publish every change as a rumor
 	w := newWorld(t, cfg)
-	w.Capture()
+	w.captureRumors()
 	w.start()
 	w.load(2000)
 	for i := range 200 {
@@ -72,17 +72,17 @@ func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
 	w.run(w.cfg.FirstSync)
 	w.converge(1)
 	w.run(2 * w.cfg.AntiEntropy)
-	w.Transitions()
+	w.transitions()
 
-	before, same := w.Total(), w.Fingerprints()
-	sent, takes := w.Replay(0, 10)
+	before, same := w.Total(), w.fingerprints()
+	sent, takes := w.replay(0, 10)
 	require.Greater(t, sent, 1500)
 	w.run(takes + time.Second)
 	after := w.Total()
-	require.Equal(t, same, w.Fingerprints(), w.seed())
+	require.Equal(t, same, w.fingerprints(), w.seed())
 	require.Equal(t, before.Applied, after.Applied, "nothing is taken in; %s", w.seed())
 	require.Equal(t, before.Rumors+before.Pushes, after.Rumors+after.Pushes, "nothing is passed on; %s", w.seed())
 	require.Equal(t, before.Pulls, after.Pulls, w.seed())
 	require.Equal(t, uint64(sent), after.Stale-before.Stale, "each is seen and dropped; %s", w.seed())
-	require.Empty(t, w.Transitions(), "nobody is taken for dead or come back; %s", w.seed())
+	require.Empty(t, w.transitions(), "nobody is taken for dead or come back; %s", w.seed())
 }

@@ -50,7 +50,7 @@ func TestNoKeyIsLostWhenEveryNodeIsReplacedThreeTimes(t *testing.T) {
 			w.run(2 * time.Second)
 			place := replaced % nodes
 			if rng.IntN(2) == 0 {
-				w.Leave(places[place])
+				w.leaveNetwork(places[place])
 				w.run(time.Second)
 			}
 			places[place] = w.Replace(places[place])
@@ -110,7 +110,7 @@ func TestExpiredKeyOfADeadOwnerIsRemovedWithinASecond(t *testing.T) {
 			expires := w.Now() + ttl
 			require.NoError(t, w.Write(0, gossipstate.Mutation{Key: "svc", Value: []byte("a"), Expires: uint64(epoch.Add(expires).UnixMilli())}))
 			w.run(time.Second)
-			w.Transitions()
+			w.transitions()
 			w.Vanish(0)
 			went := map[int]time.Duration{}
 			w.within(ttl+2*policy.FollowerLag, func() bool {
@@ -122,7 +122,7 @@ func TestExpiredKeyOfADeadOwnerIsRemovedWithinASecond(t *testing.T) {
 				return len(went) == cfg.Nodes-1
 			}, "the key is gone everywhere")
 			due := map[int]time.Duration{7: expires + policy.FollowerLag}
-			for _, seen := range w.Transitions() {
+			for _, seen := range w.transitions() {
 				if seen.Member == 0 && seen.To == liveness.Dead {
 					due[seen.By] = max(expires, seen.At)
 				}

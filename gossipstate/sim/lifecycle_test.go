@@ -32,7 +32,7 @@ func (w *world) everywhere(want func(member int) liveness.Status) bool {
 			return false
 		}
 		for _, v := range views {
-			if v.Status != want(v.Node) || v.Status == liveness.Alive && v.Generation != w.Generation(v.Node) {
+			if v.Status != want(v.Node) || v.Status == liveness.Alive && v.Generation != w.generationOf(v.Node) {
 				return false
 			}
 		}
@@ -56,7 +56,7 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 			w := newWorld(t, cfg)
 			w.start()
 			w.run(time.Second)
-			before, back := w.Generation(0), 5*time.Second
+			before, back := w.generationOf(0), 5*time.Second
 			if c.loss > 0 {
 				back = cfg.FirstSync + 2*time.Second // if its first sync is lost, a node publishes only after FirstSync
 			}
@@ -71,10 +71,10 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 					return w.everywhere(func(int) liveness.Status { return liveness.Alive })
 				}, "one live generation of each node everywhere")
 			}
-			require.Greater(t, w.Generation(0), before)
+			require.Greater(t, w.generationOf(0), before)
 			w.awaitTrees() // until then, the nodes keep writing their round trips
 			w.converge(1)
-			for _, seen := range w.Transitions() {
+			for _, seen := range w.transitions() {
 				require.NotEqual(t, liveness.Dead, seen.To, "node %d of node %d at %s; %s", seen.By, seen.Member, seen.At, w.seed())
 			}
 		})
@@ -87,7 +87,7 @@ func (w *world) requireLeft(leavers []int) {
 	leaves := map[int]bool{}
 	for _, node := range leavers {
 		leaves[node] = true
-		w.Leave(node)
+		w.leaveNetwork(node)
 	}
 	w.within(2*time.Second, func() bool {
 		for node := range leaves {
@@ -121,7 +121,7 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 			w := newWorld(t, cfg)
 			w.start()
 			w.run(5 * time.Second)
-			w.Transitions()
+			w.transitions()
 			crashed := w.Now()
 			for i := 0; i < len(w.nodes); i += 10 {
 				w.Kill(i)
@@ -140,7 +140,7 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 			// node was killed. The verdict takes SuspicionMin more.
 			limit := liveness.MissedBeats*cfg.Liveness.BeatInterval + cfg.Liveness.SuspicionMin
 			first := map[int]time.Duration{}
-			for _, seen := range w.Transitions() {
+			for _, seen := range w.transitions() {
 				if seen.To == liveness.Dead && first[seen.Member] == 0 {
 					first[seen.Member] = seen.At - crashed
 				}
@@ -169,7 +169,7 @@ func TestNodeThatLostItsStoreRecoversItsState(t *testing.T) {
 		w.converge(1)
 		before := w.State(4).ListOwned(w.nodes[4].id, "")
 		w.Restart(4, true)
-		w.within(w.cfg.FirstSync, func() bool { return w.Published(4) }, "node 4 is back")
+		w.within(w.cfg.FirstSync, func() bool { return w.published(4) }, "node 4 is back")
 		w.converge(1)
 		require.Equal(t, before, w.State(4).ListOwned(w.nodes[4].id, ""), w.seed())
 		require.Zero(t, w.Total().OwnNewer, "it was above what it said before; %s", w.seed())
@@ -190,7 +190,7 @@ func TestNodeThatWritesAfterLosingItsStoreStillConverges(t *testing.T) {
 		w.Partition([]int{4})
 		w.run(40 * time.Second)
 		w.Restart(4, true)
-		w.within(w.cfg.FirstSync, func() bool { return w.Published(4) }, "node 4 publishes alone")
+		w.within(w.cfg.FirstSync, func() bool { return w.published(4) }, "node 4 publishes alone")
 		for i := range seed / 2 { // reach a version below, equal to or above the earlier one
 			w.set(4, "~/mine", fmt.Sprint("after ", i))
 		}
@@ -208,14 +208,14 @@ func TestFrozenNodeAccusesNoMemberAndRecovers(t *testing.T) {
 		w := newWorld(t, small(seed, 20))
 		w.start()
 		w.run(5 * time.Second)
-		w.Transitions()
-		w.Freeze(3, 10*time.Second)
+		w.transitions()
+		w.freezeNode(3, 10*time.Second)
 		w.run(9 * time.Second)
 		w.set(5, "color", "teal")
 		w.run(3 * time.Second)
 		require.True(t, w.everywhere(func(int) liveness.Status { return liveness.Alive }), w.seed())
 		died := 0
-		for _, seen := range w.Transitions() {
+		for _, seen := range w.transitions() {
 			require.NotEqual(t, 3, seen.By, "it accused node %d; %s", seen.Member, w.seed())
 			require.Equal(t, 3, seen.Member, w.seed())
 			if seen.To == liveness.Dead {
@@ -232,13 +232,13 @@ func TestAShortFreezeIsNotADeath(t *testing.T) {
 		w := newWorld(t, small(seed, 20))
 		w.start()
 		w.run(5 * time.Second)
-		w.Transitions()
+		w.transitions()
 		for i := range w.nodes {
-			w.Freeze(i, 4*time.Second)
+			w.freezeNode(i, 4*time.Second)
 			w.run(700 * time.Millisecond)
 		}
 		w.run(5 * time.Second)
-		for _, seen := range w.Transitions() {
+		for _, seen := range w.transitions() {
 			require.NotEqual(t, liveness.Dead, seen.To, "node %d of node %d at %s; %s", seen.By, seen.Member, seen.At, w.seed())
 		}
 		require.True(t, w.everywhere(func(int) liveness.Status { return liveness.Alive }), w.seed())
@@ -250,20 +250,20 @@ func TestAnIdleNetworkSuspectsNobody(t *testing.T) {
 	cfg.BeatLength = 90 // renewed every 18 s
 	w := newWorld(t, cfg)
 	w.start()
-	w.Transitions()
+	w.transitions()
 	w.run(40 * time.Second)
-	require.Empty(t, w.Transitions(), w.seed())
+	require.Empty(t, w.transitions(), w.seed())
 	require.True(t, w.everywhere(func(int) liveness.Status { return liveness.Alive }))
-	require.NoError(t, w.CheckConverged())
+	require.NoError(t, w.checkConverged())
 }
 
 func TestANodeThatIsWipedRightAfterItsStartTakesAHigherGeneration(t *testing.T) {
 	w := newWorld(t, small(1, 1))
 	w.start()
 	for range 50 {
-		before := w.Generation(0)
+		before := w.generationOf(0)
 		w.run(2 * time.Millisecond)
 		w.Restart(0, true)
-		require.Greater(t, w.Generation(0), before)
+		require.Greater(t, w.generationOf(0), before)
 	}
 }

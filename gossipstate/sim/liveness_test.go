@@ -19,7 +19,7 @@ type sightings struct {
 	views    int      // suspicions, counted once for each observer
 	episodes int      // suspicions, counted once however many nodes observed them
 	reasons  []string // the reason for each episode, for failure messages
-	dead     []Seen
+	dead     []sighting
 	last     map[int]map[liveness.Status]time.Duration // by member and status, when a node last reported that status
 	excused  map[[2]int]bool                           // observers and members between which there is no path
 	apart    []int                                     // partitioned nodes; each side may declare the other dead
@@ -27,7 +27,7 @@ type sightings struct {
 
 // sighted discards the transitions so far, and starts recording. ill lists the members that may be declared dead.
 func (w *world) sighted(ill ...int) *sightings {
-	w.Transitions()
+	w.transitions()
 	s := &sightings{
 		world: w, ill: map[int]bool{}, suspects: map[int]map[int]bool{}, last: map[int]map[liveness.Status]time.Duration{},
 	}
@@ -42,13 +42,13 @@ func (s *sightings) watch(d time.Duration) {
 	s.t.Helper()
 	for end := s.Now() + d; s.Now() < end; {
 		s.run(min(10*time.Second, end-s.Now()))
-		for _, seen := range s.Transitions() {
+		for _, seen := range s.transitions() {
 			s.note(seen)
 		}
 	}
 }
 
-func (s *sightings) note(seen Seen) {
+func (s *sightings) note(seen sighting) {
 	if s.last[seen.Member] == nil {
 		s.last[seen.Member] = map[liveness.Status]time.Duration{}
 		s.suspects[seen.Member] = map[int]bool{}
@@ -58,7 +58,7 @@ func (s *sightings) note(seen Seen) {
 	switch {
 	case s.excused[[2]int{seen.By, seen.Member}]:
 	case slices.Contains(s.apart, seen.By) != slices.Contains(s.apart, seen.Member):
-	case s.ill[seen.Member] || seen.Generation != s.Generation(seen.Member): // expected, or about an earlier process
+	case s.ill[seen.Member] || seen.Generation != s.generationOf(seen.Member): // expected, or about an earlier process
 	case seen.From == 0 && seen.At == s.nodes[seen.By].since: // a stored verdict, which was checked when it was made
 	case seen.To == liveness.Suspect:
 		if s.views++; len(by) == 0 {
@@ -67,7 +67,7 @@ func (s *sightings) note(seen Seen) {
 		}
 		by[seen.By] = true
 	case seen.To == liveness.Dead:
-		if !slices.ContainsFunc(s.dead, func(d Seen) bool { return d.Member == seen.Member }) {
+		if !slices.ContainsFunc(s.dead, func(d sighting) bool { return d.Member == seen.Member }) {
 			s.t.Logf("dead at %s", s.reasonOf(seen))
 		}
 		s.dead = append(s.dead, seen)
@@ -77,7 +77,7 @@ func (s *sightings) note(seen Seen) {
 }
 
 // reasonOf returns the reason that the observer recorded for a transition.
-func (s *sightings) reasonOf(seen Seen) string {
+func (s *sightings) reasonOf(seen sighting) string {
 	if p := s.nodes[seen.By].proc; p != nil {
 		for _, tr := range p.Live.Story(s.nodes[seen.Member].id) {
 			if tr.To != seen.To || tr.At.Sub(epoch) != seen.At {
@@ -198,7 +198,7 @@ func TestRepeatedlyFrozenNodesAreNotDeclaredDead(t *testing.T) {
 	rounds := 6
 	for round := range rounds {
 		for node := range 5 {
-			w.Freeze(4+node, 4*time.Second)
+			w.freezeNode(4+node, 4*time.Second)
 		}
 		if round == rounds-1 {
 			break
@@ -258,7 +258,7 @@ func TestAPartitionIsSeenAndHeals(t *testing.T) {
 // A node that accuses all members, always citing their newest beats, causes no death and is soon ignored.
 func TestFalseAccuserCausesNoDeath(t *testing.T) {
 	w := healthy(t, large(40), asIs)
-	w.Slander(0)
+	w.accuseFalsely(0)
 	s := w.sighted()
 	s.watch(30 * time.Second)
 	require.Positive(t, s.views, "it was believed at first; %s", w.seed())
@@ -276,7 +276,7 @@ func TestFalseAccuserCausesNoDeath(t *testing.T) {
 func TestQuorumOfFalseAccusersCausesNoDeathInATrustedNetwork(t *testing.T) {
 	w := healthy(t, large(40), func(c *Config) { c.Liveness.Trusting, c.Latency = true, 200*time.Millisecond })
 	for node := range liveness.MaxQuorum {
-		w.Slander(node)
+		w.accuseFalsely(node)
 	}
 	s := w.sighted()
 	s.watch(20 * time.Second)
@@ -287,7 +287,7 @@ func TestQuorumOfFalseAccusersCausesNoDeathInATrustedNetwork(t *testing.T) {
 // Replayed beats neither revive a dead member nor prevent the detection of a crash.
 func TestReplayedBeatsAreNoProofOfLife(t *testing.T) {
 	w := healthy(t, large(40), asIs)
-	w.ReplayBeats(0)
+	w.replayBeats(0)
 	w.run(10 * time.Second)
 	s := w.sighted(1)
 	at := w.Now()

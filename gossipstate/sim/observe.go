@@ -84,8 +84,8 @@ func (c *Counters) counterOf(name, label string) *uint64 {
 // Bytes returns the total number of bytes sent.
 func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.PushBytes + c.SyncBytes + c.BeatBytes }
 
-// Counters returns the counters of one node.
-func (s *Sim) Counters(node int) Counters { return s.nodes[node].Counters }
+// counters returns the counters of one node.
+func (s *Sim) counters(node int) Counters { return s.nodes[node].Counters }
 
 // Total returns the sum of the counters of all nodes.
 func (s *Sim) Total() Counters {
@@ -111,8 +111,8 @@ func (s *Sim) Total() Counters {
 	return t
 }
 
-// Spread describes how rumors, published or pushed, have spread since ResetSpread.
-type Spread struct {
+// spreadReport describes how rumors, published or pushed, have spread since resetSpread.
+type spreadReport struct {
 	Published uint64
 	First     uint64        // first arrivals of a rumor at a node
 	Redundant uint64        // arrivals of a rumor that the node had already seen
@@ -121,21 +121,21 @@ type Spread struct {
 	Slowest   time.Duration // longest time from publication to a first arrival
 }
 
-func (sp *Spread) count(hops int, took time.Duration) {
+func (sp *spreadReport) count(hops int, took time.Duration) {
 	sp.First++
 	sp.Hops += uint64(hops)
 	sp.MaxHops = max(sp.MaxHops, hops)
 	sp.Slowest = max(sp.Slowest, took)
 }
 
-// Spread returns the rumor statistics since ResetSpread.
-func (s *Sim) Spread() Spread { return s.spread }
+// currentSpread returns the rumor statistics since resetSpread.
+func (s *Sim) currentSpread() spreadReport { return s.spread }
 
-// ResetSpread resets the rumor statistics.
-func (s *Sim) ResetSpread() { s.spread = Spread{} }
+// resetSpread resets the rumor statistics.
+func (s *Sim) resetSpread() { s.spread = spreadReport{} }
 
-// Seen is a change of a member's status, as observed by one node.
-type Seen struct {
+// sighting is a change of a member's status, as observed by one node.
+type sighting struct {
 	At         time.Duration
 	By, Member int // indexes of the observing node and of the member
 	From, To   liveness.Status
@@ -145,8 +145,8 @@ type Seen struct {
 // maxSeen bounds the status changes kept between two calls of Transitions. Further ones are dropped.
 const maxSeen = 1 << 22
 
-// Transitions returns the status changes since the last call, in order.
-func (s *Sim) Transitions() []Seen {
+// transitions returns the status changes since the last call, in order.
+func (s *Sim) transitions() []sighting {
 	seen := s.seen
 	s.seen = nil
 	return seen
@@ -155,14 +155,14 @@ func (s *Sim) Transitions() []Seen {
 // Up reports whether the node has a process, which may be frozen.
 func (s *Sim) Up(node int) bool { return s.nodes[node].proc != nil }
 
-// Published reports whether the node is running and has published itself.
-func (s *Sim) Published(node int) bool {
+// published reports whether the node is running and has published itself.
+func (s *Sim) published(node int) bool {
 	p := s.nodes[node].proc
 	return p != nil && p.Me.Published
 }
 
-// Generation returns the generation of the node's newest process, or 0 before its first start.
-func (s *Sim) Generation(node int) wire.Generation { return s.nodes[node].disk.generation }
+// generationOf returns the generation of the node's newest process, or 0 before its first start.
+func (s *Sim) generationOf(node int) wire.Generation { return s.nodes[node].disk.generation }
 
 // View is one row of a node's member table.
 type View struct {
@@ -209,7 +209,7 @@ func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 	}
 	state := p.topic[mainTopic].State
 	rec := state.Get(key)
-	if !gossipstate.Shared(Main, key) {
+	if !gossipstate.Shared(mainTopicName, key) {
 		rec = state.GetOwned(s.nodes[owner].id, key)
 	}
 	if !state.Visible(rec).Live() {
@@ -226,8 +226,8 @@ func (s *Sim) State(node int) *gossipstate.State {
 	return nil
 }
 
-// Fingerprints returns the fingerprints of the members topic and of Main for each running node.
-func (s *Sim) Fingerprints() map[int][2][32]byte {
+// fingerprints returns the fingerprints of the members topic and of main for each running node.
+func (s *Sim) fingerprints() map[int][2][32]byte {
 	all := map[int][2][32]byte{}
 	for _, n := range s.nodes {
 		if n.proc != nil {

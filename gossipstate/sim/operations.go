@@ -13,11 +13,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ErrNotRunning means that the node is down, has not published itself yet, is leaving, or has stopped writing because another
+// errNotRunning means that the node is down, has not published itself yet, is leaving, or has stopped writing because another
 // process uses its identity.
-var ErrNotRunning = errors.New("sim: the node cannot write now")
+var errNotRunning = errors.New("sim: the node cannot write now")
 
-// Set writes key in the node's own namespace on Main. It returns ErrNotRunning or an error of gossipstate.State.Prepare.
+// Set writes key in the node's own namespace on the topic main. It returns errNotRunning or an error of gossipstate.State.Prepare.
 func (s *Sim) Set(node int, key, value string) error {
 	return s.Write(node, gossipstate.Mutation{Key: key, Value: []byte(value)})
 }
@@ -32,12 +32,12 @@ func (s *Sim) Delete(node int, key string) error {
 func (s *Sim) Write(node int, mutations ...gossipstate.Mutation) error {
 	p := s.nodes[node].proc
 	if p == nil || !p.Me.Writable() || p.leaving != nil || s.nodes[node].isFrozen() {
-		return ErrNotRunning
+		return errNotRunning
 	}
-	if err := p.CheckWrite(Main, mutations); err != nil {
+	if err := p.CheckWrite(mainTopicName, mutations); err != nil {
 		return err
 	}
-	return p.Write(p.Topic(Main), mutations, s.now())
+	return p.Write(p.Topic(mainTopicName), mutations, s.now())
 }
 
 // Kill ends the node's process immediately. Its disk keeps its own writes, and the state of others up to a few seconds earlier. Kill does
@@ -54,11 +54,11 @@ func (s *Sim) Vanish(node int) {
 	s.nodes[node].host = hostGone
 }
 
-// Slander makes the node falsely accuse all honest members in turn from now on, citing the newest proof of life that it knows of each.
-func (s *Sim) Slander(node int) { s.nodes[node].slanders = true }
+// accuseFalsely makes the node falsely accuse all honest members in turn from now on, citing the newest proof of life that it knows of each.
+func (s *Sim) accuseFalsely(node int) { s.nodes[node].slanders = true }
 
-// ReplayBeats makes the node add old beats that it has received to every frame of its beat streams.
-func (s *Sim) ReplayBeats(node int) { s.nodes[node].replays = true }
+// replayBeats makes the node add old beats that it has received to every frame of its beat streams.
+func (s *Sim) replayBeats(node int) { s.nodes[node].replays = true }
 
 // Restart kills the node if it is running and starts it again. If lostStore is set, it starts with an empty disk.
 func (s *Sim) Restart(node int, lostStore bool) {
@@ -90,15 +90,15 @@ func (s *Sim) Replace(node int) int {
 	return n.index
 }
 
-// Freeze suspends the node's process for d, as SIGSTOP does. Messages that arrive meanwhile are queued.
-func (s *Sim) Freeze(node int, d time.Duration) {
+// freezeNode suspends the node's process for d, as SIGSTOP does. Messages that arrive meanwhile are queued.
+func (s *Sim) freezeNode(node int, d time.Duration) {
 	n := s.nodes[node]
 	n.frozen = max(n.frozen, s.clock+d)
 	n.since = n.frozen
 }
 
-// SetClock sets the offset of the node's wall clock from the true time. A negative offset makes the clock run behind.
-func (s *Sim) SetClock(node int, ahead time.Duration) {
+// setWallClock sets the offset of the node's wall clock from the true time. A negative offset makes the clock run behind.
+func (s *Sim) setWallClock(node int, ahead time.Duration) {
 	s.nodes[node].ahead = ahead
 	if p := s.nodes[node].proc; p != nil && p.Me.Beating() {
 		s.after(0, p, func() { p.RenewBeats(s.now()) }) // the new chain shows the clock to the peers
@@ -110,9 +110,9 @@ type leaving struct {
 	told, asked, ended int
 }
 
-// Leave shuts the node down gracefully, as SIGTERM does. It announces its departure and syncs with its peers until three have confirmed
+// leaveNetwork shuts the node down gracefully, as SIGTERM does. It announces its departure and syncs with its peers until three have confirmed
 // it, all have been tried, or 5 s have passed.
-func (s *Sim) Leave(node int) {
+func (s *Sim) leaveNetwork(node int) {
 	p := s.nodes[node].proc
 	if p == nil || p.leaving != nil {
 		return

@@ -39,8 +39,8 @@ func BenchmarkLiveness(b *testing.B) {
 				o.freeze(n / 20)
 				o.restart()
 			}},
-			{"a liar", asIs, func(o *ordeal) { o.Slander(n / 2) }},
-			{"old beats", asIs, func(o *ordeal) { o.ReplayBeats(n / 2) }},
+			{"a liar", asIs, func(o *ordeal) { o.accuseFalsely(n / 2) }},
+			{"old beats", asIs, func(o *ordeal) { o.replayBeats(n / 2) }},
 			{"a partition", asIs, (*ordeal).divide},
 			{"late starts", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).missTheHealing},
 			// Chains last a minute, so all are renewed during the partition, and neither side can then verify the
@@ -146,7 +146,7 @@ func (o *ordeal) renew() {
 func (o *ordeal) freeze(n int) {
 	o.frozen = n
 	for node := range n {
-		o.Freeze(node, 4*time.Second)
+		o.freezeNode(node, 4*time.Second)
 	}
 }
 
@@ -213,7 +213,7 @@ func (o *ordeal) everything() {
 	n := o.members()
 	o.freeze(n / 20)
 	o.restart()
-	o.ReplayBeats(n / 4)
+	o.replayBeats(n / 4)
 	o.cfg.Loss, o.nodes[n/3].slanders = 0.05, false
 	switch o.steps / 6 % 3 {
 	case 0:
@@ -222,7 +222,7 @@ func (o *ordeal) everything() {
 	case 1:
 		o.divide()
 	case 2:
-		o.Slander(n / 3)
+		o.accuseFalsely(n / 3)
 		o.steps++
 	}
 }

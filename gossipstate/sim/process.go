@@ -77,7 +77,7 @@ func (s *Sim) start(n *node) {
 		p.topic[i] = &topic{Topic: p.Topic(name), index: i}
 	}
 	if n.lacksMain {
-		p.topic[mainTopic].Topic = &holder.Topic{State: gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Topic: Main}))}
+		p.topic[mainTopic].Topic = &holder.Topic{State: gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Topic: mainTopicName}))}
 		p.topic[mainTopic].Tree = tree.New(tree.Node{})
 	}
 	n.proc = p

@@ -45,7 +45,7 @@ func TestWithoutRumorsOnlyFailedMembersAreSuspected(t *testing.T) {
 		s.watch(10 * time.Second)
 		require.Empty(t, s.reasons, w.seed())
 		for i := 1; i <= 3; i++ {
-			w.Freeze(i, 4*time.Second)
+			w.freezeNode(i, 4*time.Second)
 			s.watch(10 * time.Second)
 		}
 		require.Empty(t, s.dead, w.seed())

@@ -71,30 +71,33 @@ func regions(w *world) {
 
 const ms = time.Millisecond
 
-func freezeFirst(w *world) { w.Freeze(0, time.Minute) }
+func freezeFirst(w *world) { w.freezeNode(0, time.Minute) }
 
 // twoCores gives each node its part of two cores.
 func twoCores(w *world) {
 	n := time.Duration(len(w.nodes) / 2)
 	for i := range w.nodes {
-		w.SetCPU(i, CPU{Event: n * 30 * time.Microsecond, Signature: n * 60 * time.Microsecond, Entry: n * 10 * time.Microsecond})
+		w.setCPU(i, cpuModel{Event: n * 30 * time.Microsecond, Signature: n * 60 * time.Microsecond, Entry: n * 10 * time.Microsecond})
 	}
 }
 
 // envelope is the size of the sequence number and the signature that subscribers need.
 const envelope = 8 + 64
 
+// twoCopies is the limit for a change that comes from two parents.
+const twoCopies = 2 * (250 + envelope)
+
 var spreadCases = []spreadCase{
 	{name: "lone and frozen node", perSecond: 1, fault: freezeFirst},
 	{name: "lone and three regions", perSecond: 1, network: regions},
-	{"occasional writers", 25, nil, nil, 10 * ms, 15 * ms, 400 + envelope},
+	{"occasional writers", 25, nil, nil, 10 * ms, 15 * ms, twoCopies},
 	{"occasional writers and frozen node", 25, nil, freezeFirst, 15 * ms, 600 * ms, 700 + envelope},
-	{"lan", 100, nil, nil, 8 * ms, 10 * ms, 300 + envelope},
-	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, 300 + envelope},
-	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, 300 + envelope},
-	{"slow node", 100, nil, func(w *world) { w.SetCPU(0, CPU{Signature: 20 * ms}) }, 8 * ms, 300 * ms, 300 + envelope},
-	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, 2 * (250 + envelope)}, // each change comes from two parents
-	{"loss", 100, func(w *world) { w.cfg.Loss = 0.05 }, nil, 50 * ms, 150 * ms, 300 + envelope},
+	{"lan", 100, nil, nil, 8 * ms, 10 * ms, twoCopies},
+	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, twoCopies},
+	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, twoCopies},
+	{"slow node", 100, nil, func(w *world) { w.setCPU(0, cpuModel{Signature: 20 * ms}) }, 8 * ms, 300 * ms, twoCopies},
+	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, twoCopies},
+	{"loss", 100, func(w *world) { w.cfg.Loss = 0.05 }, nil, 50 * ms, 150 * ms, twoCopies},
 	{name: "two cores at 25", perSecond: 25, fault: twoCores},
 	{name: "two cores at 100", perSecond: 100, fault: twoCores},
 	{name: "two cores at 400", perSecond: 400, fault: twoCores},

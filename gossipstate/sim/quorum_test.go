@@ -13,9 +13,9 @@ func TestOneAccuserCannotHaveASilentMemberDeclaredDead(t *testing.T) {
 	cfg.Liveness.PhiSuspect = 100 // 26 beat intervals
 	w := settledNetwork(t, false, cfg)
 	s := w.sighted()
-	w.Freeze(1, 10*time.Second)
+	w.freezeNode(1, 10*time.Second)
 	w.run(time.Second)
-	w.Slander(0)
+	w.accuseFalsely(0)
 	s.watch(15 * time.Second)
 	require.Positive(t, s.views, "the accusations have arrived")
 	require.Empty(t, s.dead, w.seed())

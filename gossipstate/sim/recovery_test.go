@@ -63,7 +63,7 @@ func TestNoWriteThatAPeerReceivedIsLostByRestoresAndWipes(t *testing.T) {
 			node := rng.IntN(writers)
 			switch rng.IntN(7) {
 			case 0:
-				backups[node] = l.Backup(node)
+				backups[node] = l.backupDisk(node)
 			case 1, 2:
 				l.Partition([]int{node})
 				l.Restore(node, []Backup{backups[node], {}}[rng.IntN(2)])

@@ -86,7 +86,7 @@ func join(t tester, nodes, keys, every int) joined {
 		if ok && f.Hello != nil {
 			began[st] = max(began[st], w.Now())
 		}
-		if !ok || f.Update == nil || st.conn.edge.nodes[1-side].index != joiner || f.Update.Topic != Main {
+		if !ok || f.Update == nil || st.conn.edge.nodes[1-side].index != joiner || f.Update.Topic != mainTopicName {
 			return false
 		}
 		if frames++; every > 0 && frames%every == 0 {
@@ -120,6 +120,6 @@ func join(t tester, nodes, keys, every int) joined {
 	started := w.Now()
 	w.within(time.Minute, func() bool { return w.Converged() }, "the joiner holds what all hold")
 	j.took, j.entries = w.Now()-started, len(seen)
-	require.NoError(t, w.CheckConverged())
+	require.NoError(t, w.checkConverged())
 	return j
 }

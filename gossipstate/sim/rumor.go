@@ -108,13 +108,13 @@ func (l *link) deliver(r *rumor, hops int, again bool) {
 	})
 }
 
-// Capture starts recording every published or pushed message, for Replay.
-func (s *Sim) Capture() { s.captured, s.capture = nil, true }
+// captureRumors starts recording every published or pushed message, for replay.
+func (s *Sim) captureRumors() { s.captured, s.capture = nil, true }
 
-// Replay ends the capture and makes the node, which must be running, resend each captured rumor to all its peers. The rumors keep their
+// replay ends the capture and makes the node, which must be running, resend each captured rumor to all its peers. The rumors keep their
 // order, are sent at speed times their original rate, and bypass the cache of seen messages. Replay returns how many messages will be
 // sent and how long that takes.
-func (s *Sim) Replay(node int, speed float64) (sent int, takes time.Duration) {
+func (s *Sim) replay(node int, speed float64) (sent int, takes time.Duration) {
 	s.capture = false
 	p := s.nodes[node].proc
 	for _, r := range s.captured {

@@ -30,7 +30,7 @@ func (k crashKind) agedNetwork(t *testing.T, size, spare int) *sightings {
 	w := newWorld(t, cfg)
 	w.run(time.Second)
 	for node := size; node < size+spare; node++ {
-		w.Leave(node)
+		w.leaveNetwork(node)
 	}
 	w.run(liveness.Probation + 5*time.Second)
 	return w.sighted(upTo(size, size+spare)...)

@@ -70,7 +70,7 @@ func (c scenario) run(t tester, seed uint64, members int) outcome {
 	victim := min(4, members-1)
 	o.ill[victim] = true
 	o.Vanish(victim)
-	took, _, err := o.RunUntil(time.Minute, func() bool {
+	took, _, err := o.runUntil(time.Minute, func() bool {
 		for _, n := range o.nodes {
 			if n.proc != nil && n.proc.Live.Status(o.nodes[victim].id) != liveness.Dead {
 				return false
@@ -119,7 +119,7 @@ func BenchmarkScenarios(b *testing.B) {
 // shareCore gives every node one part in n of a core.
 func (o *ordeal) shareCore(n time.Duration) {
 	for node := range o.nodes {
-		o.SetCPU(node, CPU{Event: n * 30 * time.Microsecond, Signature: n * 60 * time.Microsecond, Entry: n * 10 * time.Microsecond})
+		o.setCPU(node, cpuModel{Event: n * 30 * time.Microsecond, Signature: n * 60 * time.Microsecond, Entry: n * 10 * time.Microsecond})
 	}
 }
 
@@ -162,7 +162,7 @@ func (o *ordeal) starve() {
 // pauseAll suspends the machine of all nodes. They resume one after the other.
 func (o *ordeal) pauseAll() {
 	for node := range o.nodes {
-		o.Freeze(node, 8*time.Second+o.Sim.within(500*time.Millisecond))
+		o.freezeNode(node, 8*time.Second+o.Sim.within(500*time.Millisecond))
 	}
 }
 
@@ -216,6 +216,6 @@ func (o *ordeal) joinLate() {
 
 func (o *ordeal) slander() {
 	for node := range liveness.MaxQuorum {
-		o.Slander(node)
+		o.accuseFalsely(node)
 	}
 }

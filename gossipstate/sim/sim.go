@@ -12,10 +12,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Network is the name of the simulated network. Main is the topic that every node joins in addition to wire.Members.
+// networkName is the name of the simulated network. mainTopicName is the topic that every node joins in addition to wire.Members.
 const (
-	Network = "sim"
-	Main    = "main"
+	networkName   = "sim"
+	mainTopicName = "main"
 )
 
 // Sim is one simulated network. Make one with New; it is not safe for concurrent use.
@@ -41,8 +41,8 @@ type Sim struct {
 	captured []*rumor      // the rumors published while capture is set
 	capture  bool
 	verified map[[32]byte]*wire.Verified
-	seen     []Seen
-	spread   Spread
+	seen     []sighting
+	spread   spreadReport
 
 	breaks func(st *stream, side int) bool // reports whether a stream breaks instead of carrying its next frame from side; may be nil
 	// geography returns the latency between two nodes, for new edges. If it is nil, latencies are random.
@@ -50,7 +50,7 @@ type Sim struct {
 
 	trace     uint64
 	events    uint64
-	violation *Violation
+	violation *violationError
 }
 
 // New builds the network that cfg describes. Its nodes start during the first Run. The error is that of Config.Validate.
@@ -134,12 +134,12 @@ func (s *Sim) Run(until time.Duration) error {
 // RunFor advances the simulation by d, like Run.
 func (s *Sim) RunFor(d time.Duration) error { return s.Run(s.clock + d) }
 
-// pollEvery is how often RunUntil tests its condition.
+// pollEvery is how often runUntil tests its condition.
 const pollEvery = 10 * time.Millisecond
 
-// RunUntil advances the simulation until done returns true, for at most d, and returns how long that took. It calls done every 10 ms. ok
+// runUntil advances the simulation until done returns true, for at most d, and returns how long that took. It calls done every 10 ms. ok
 // is false if the time ran out. The error is that of Run.
-func (s *Sim) RunUntil(d time.Duration, done func() bool) (took time.Duration, ok bool, err error) {
+func (s *Sim) runUntil(d time.Duration, done func() bool) (took time.Duration, ok bool, err error) {
 	start := s.clock
 	for !done() {
 		if s.clock-start >= d {
@@ -202,20 +202,20 @@ func (s *Sim) within(d time.Duration) time.Duration {
 // others.
 func (s *Sim) chance(p float64) bool { return p > 0 && s.rng.Float64() < p }
 
-// Violation is a violated invariant. Its text includes the seed and the time needed to reproduce it.
-type Violation struct {
+// violationError is a violated invariant. Its text includes the seed and the time needed to reproduce it.
+type violationError struct {
 	Seed uint64
 	At   time.Duration
 	What string
 }
 
-func (v *Violation) Error() string {
+func (v *violationError) Error() string {
 	return fmt.Sprintf("seed %d at %s: %s", v.Seed, v.At, v.What)
 }
 
 // fail ends the run with a violation. Only the first one is kept.
 func (s *Sim) fail(format string, args ...any) {
 	if s.violation == nil {
-		s.violation = &Violation{Seed: s.cfg.Seed, At: s.clock, What: fmt.Sprintf(format, args...)}
+		s.violation = &violationError{Seed: s.cfg.Seed, At: s.clock, What: fmt.Sprintf(format, args...)}
 	}
 }

@@ -87,7 +87,7 @@ func TestChangesCrossTheWorldAboutAsFastAsOverTheDirectPath(t *testing.T) {
 		require.Less(t, float64(after.Bytes()-before.Bytes())/(largeValue*nodes*(nodes-1)), 1.2, "copies of a large value")
 
 		for i := range 3 {
-			w.Freeze(i, time.Minute)
+			w.freezeNode(i, time.Minute)
 		}
 		a = w.writeToEach(upTo(3, nodes), 100)
 		t.Logf("with silent nodes: median %.2f and p99 %.2f", a.ratio(50), a.ratio(99))
@@ -132,7 +132,7 @@ func TestNodesOnOneSitePublishOnceAndTryNoShortcuts(t *testing.T) {
 func TestFalseRoundTripsOnlyDelayChangesAndAreRoutedAround(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	const nodes, liars, largeValue = 28, 4, 4000
+	const nodes, liars, largeValue = 28, 4, 20_000 // such a value has no second parent
 	seeds(t, 1, func(t *testing.T, seed uint64) {
 		earth := globe.New(seed, globe.MaxSites)
 		w := newWorldwide(t, seed, nodes, func(a, b int) time.Duration {
@@ -153,7 +153,7 @@ func TestFalseRoundTripsOnlyDelayChangesAndAreRoutedAround(t *testing.T) {
 		later := w.writeToEach(honest, largeValue)
 		t.Logf("p90 %.2f times the direct path's at first, and %.2f after a minute", attacked.ratio(90), later.ratio(90))
 		require.Less(t, later.ratio(90), 1.25)
-		for _, seen := range w.Transitions() {
+		for _, seen := range w.transitions() {
 			require.Equal(t, liveness.Alive, seen.To)
 		}
 	})

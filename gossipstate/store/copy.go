@@ -195,6 +195,25 @@ func (s *Store) Load(topic string, each func(Copy) error) error {
 	}
 }
 
+// UsedTopics returns the topics on which a copy has an entry, which may be a tombstone.
+func (s *Store) UsedTopics() (topics []string, err error) {
+	err = s.view("list topics", func(tx *bbolt.Tx) error {
+		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+			plain, _ := unseal(nil, nil, name) // Open has checked the names
+			topic, isTopic := bytes.CutPrefix(plain, []byte(topicPrefix))
+			cursor := b.Cursor()
+			for k, _ := cursor.First(); isTopic && k != nil; k, _ = cursor.Next() {
+				if _, key := splitKey(k); key != "" {
+					topics = append(topics, string(topic))
+					break
+				}
+			}
+			return nil
+		})
+	})
+	return topics, err
+}
+
 // readCopy reads the copy of the first owner at or after the key from, or returns nil if there is none. next is the
 // first key of the following owner, or nil.
 func readCopy(b *bbolt.Bucket, topic string, name, from []byte) (c *Copy, next []byte) {

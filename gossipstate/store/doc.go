@@ -2,9 +2,9 @@
 // forgotten or have equivocated ([Note]), and this node's generation. It uses a bbolt file, which one process at a time may
 // open, and a redo log beside it.
 //
-//	meta                 "format"      u32  1; 2 while the store has marks ([Store.SetMarks]); 4 while it has a log (3 in release 0.4)
+//	meta                 "format"      u32  1; 4 while the store has a log; 2 and 3 are only read
 //	                     "log"         ID of the latest log, 16 bytes | u64 number of its last applied record
-//	                     "marks"       the marks, one per line
+//	                     "marks"       ignored; written by releases 0.3 to 0.7
 //	                     "local/<name>"  see [Store.SetLocal]
 //	                     "generation"  u64  the last one issued
 //	                     "new"         owner: this node's identity, until its first commit

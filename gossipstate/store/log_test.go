@@ -439,16 +439,13 @@ func TestACommitThatFailsIsAppliedWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-func TestOlderReleasesCanReadOnlyAClosedStore(t *testing.T) {
+func TestOnlyAnOpenStoreHasTheFormatThatNeedsALog(t *testing.T) {
 	s := newStore(t)
-	for want, marks := range map[uint32][]string{formatVersion: nil, formatMarked: {"a reason"}} {
-		require.NoError(t, s.SetMarks(marks))
-		require.EqualValues(t, formatLogged, formatOf(t, diskOf(t, s)))
-		require.NoError(t, s.Close())
-		require.Equal(t, want, formatOf(t, diskOf(t, s)))
-		require.NoFileExists(t, s.logPath())
-		s = openAt(t, s.path)
-	}
+	require.NoError(t, s.SetLocal("name", []byte("value")))
+	require.EqualValues(t, formatLogged, formatOf(t, diskOf(t, s)))
+	require.NoError(t, s.Close())
+	require.EqualValues(t, formatVersion, formatOf(t, diskOf(t, s)))
+	require.NoFileExists(t, s.logPath())
 }
 
 func formatOf(t *testing.T, d disk) uint32 {

@@ -13,11 +13,11 @@ import (
 
 const (
 	formatVersion = 1
-	// formatMarked has the same layout. It is the format while the store has marks: releases before 0.3 refuse it.
+	// formatMarked has the same layout. Releases 0.3 to 0.7 stored it beside a record "marks".
 	formatMarked = 2
 	// formatOldLog is the format while the file is incomplete without a redo log of release 0.4, which has another name.
 	formatOldLog = 3
-	// formatLogged is the format while the file is incomplete without its redo log: releases before 0.5 refuse it.
+	// formatLogged is the format while the file is incomplete without its redo log.
 	formatLogged = 4
 
 	sealSize    = 4

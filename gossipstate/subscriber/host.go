@@ -23,13 +23,13 @@ import (
 const publicAddrWait, publicAddrPoll = time.Second, 20 * time.Millisecond
 
 // newHost returns a host that can reach members behind NATs. Hole punching needs the ports of listeners.
-func newHost(members []peer.AddrInfo) (host.Host, error) {
+func newHost(members []peer.AddrInfo, failures *hostopts.Failures) (host.Host, error) {
 	listen := libp2p.NoListenAddrs
 	if slices.ContainsFunc(members, isOnAnotherMachine) {
 		listen = libp2p.ListenAddrStrings(
 			"/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip6/::/tcp/0", "/ip6/::/udp/0/quic-v1")
 	}
-	shared, err := hostopts.New(hostopts.Config{DialsBrowserAddrs: true})
+	shared, err := hostopts.New(hostopts.Config{Failures: failures, DialsBrowserAddrs: true})
 	if err != nil {
 		return nil, err
 	}

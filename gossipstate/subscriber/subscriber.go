@@ -22,6 +22,7 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
 
+	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
@@ -37,6 +38,8 @@ type Config struct {
 	Host host.Host
 	// PubSub is the application's pubsub on Host. It is required if there is one, and otherwise Open makes it.
 	PubSub *pubsub.PubSub
+	// ReplaceSilent is replica.Config.ReplaceSilent for Host. Without it, no connection of the application is closed.
+	ReplaceSilent bool
 	// Store keeps the keys and the addresses of members across restarts. The application still owns it. It serves one
 	// subscription at a time, and only links to the network that it was first used with.
 	Store *store.Store
@@ -81,7 +84,7 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 	if cfg.MaxMemory != 0 {
 		follow.MaxMemory = cfg.MaxMemory
 	}
-	follow.Reader = true
+	follow.Reader, follow.ReplaceSilent = true, cfg.ReplaceSilent
 	if len(link.Authorities) > 0 {
 		if follow.Gate, err = replica.NewGate(link.Authorities...); err != nil {
 			return fmt.Errorf("%w: %w", invite.ErrBadLink, err)
@@ -96,8 +99,9 @@ func (s *Subscription) start(ctx context.Context, link invite.Link, cfg Config) 
 		}
 	}
 	if cfg.Host == nil || !s.claimHost(link, cfg) {
-		cfg.PubSub = nil
-		if cfg.Host, err = newHost(link.Peers); err != nil {
+		failures := new(hostopts.Failures)
+		cfg.PubSub, follow.ReplaceSilent, follow.Silent = nil, true, failures.Add
+		if cfg.Host, err = newHost(link.Peers, failures); err != nil {
 			return err
 		}
 		s.closers = append(s.closers, cfg.Host.Close)

@@ -17,8 +17,8 @@ import (
 const (
 	// Dimensions is the number of Euclidean dimensions of a coordinate.
 	Dimensions = 8
-	// Size is the length of an encoded coordinate, in bytes.
-	Size = 1 + 4*(Dimensions+2)
+	// size is the length of an encoded coordinate, in bytes.
+	size = 1 + 4*(Dimensions+2)
 	// MaxRTT is the longest round trip that can be observed. It also bounds each component of a coordinate.
 	MaxRTT = 10 * time.Second
 
@@ -62,7 +62,7 @@ func (c Coordinate) Validate() error {
 
 // Encode returns the Size bytes that represent c. It rounds the numbers to single precision.
 func (c Coordinate) Encode() []byte {
-	b := append(make([]byte, 0, Size), c.Peers)
+	b := append(make([]byte, 0, size), c.Peers)
 	for _, v := range append(c.Position[:], c.Height, c.Error) {
 		b = binary.BigEndian.AppendUint32(b, math.Float32bits(float32(v)))
 	}
@@ -71,8 +71,8 @@ func (c Coordinate) Encode() []byte {
 
 // Decode returns the valid coordinate that b represents, or an error that wraps ErrInvalid.
 func Decode(b []byte) (Coordinate, error) {
-	if len(b) != Size {
-		return Coordinate{}, fmt.Errorf("%w: %d bytes instead of %d", ErrInvalid, len(b), Size)
+	if len(b) != size {
+		return Coordinate{}, fmt.Errorf("%w: %d bytes instead of %d", ErrInvalid, len(b), size)
 	}
 	number := func(i int) float64 { return float64(math.Float32frombits(binary.BigEndian.Uint32(b[1+4*i:]))) }
 	c := Coordinate{Peers: b[0], Height: number(Dimensions), Error: number(Dimensions + 1)}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -42,7 +43,7 @@ func changedVectors(old, made []vector) (changed []string) {
 		byName[v.Name] = v
 	}
 	for _, v := range old {
-		v.What = byName[v.Name].What
+		v.What, v.Optional = byName[v.Name].What, byName[v.Name].Optional
 		if !reflect.DeepEqual(v, byName[v.Name]) {
 			changed = append(changed, v.Name)
 		}
@@ -66,6 +67,7 @@ func makeVectors(t *testing.T) vectorFile {
 		"signed_digest and update vectors are to be verified for their network and topic. Frames are decoded only: what is in them is unverified.",
 		"kind root: the entries framed as in an Update (field 3), in any order; expect holds the Merkle root over them.",
 		"foreign: valid, but not the bytes that this implementation writes for the same message (unknown fields, other order, padded integers).",
+		"optional: a subscriber may skip the vector, which rests on beat fields, on ZIP 215 or on a strict protobuf decoder.",
 	}}
 	for name, s := range map[string]signer{"alice": alice, "bob": bob} {
 		f.Keys = append(f.Keys, vectorKey{Name: name, Seed: hexOf(s.seed), Owner: hexOf(s.id[:])})
@@ -79,9 +81,25 @@ func makeVectors(t *testing.T) vectorFile {
 		validSyncFrames(), invalidSyncFrames(), validReconcileFrames(), invalidReconcileFrames(), validBeatFrames(), invalidBeatFrames(),
 		validProbeFrames(), invalidProbeFrames(), pushFrames(),
 	} {
-		f.Vectors = append(f.Vectors, list...)
+		for _, v := range list {
+			v.Optional = optionalBecause(v)
+			f.Vectors = append(f.Vectors, v)
+		}
 	}
 	return f
+}
+
+// optionalBecause names the rule outside SUBSCRIBER.md on which v rests, if there is one.
+func optionalBecause(v vector) string {
+	switch {
+	case strings.HasPrefix(v.Name, "zip215-"):
+		return "zip215"
+	case v.Kind == "signed_digest" && v.Error != "" && regexp.MustCompile("beat|anchor|members").MatchString(v.Name):
+		return "beats"
+	case v.Name == "entry-other-wire-type", v.Name == "update-entry-field-number-too-large":
+		return "protobuf"
+	}
+	return ""
 }
 
 // vec returns a vector with the bytes b.

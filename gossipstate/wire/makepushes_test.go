@@ -15,11 +15,10 @@ type pushFrameJSON struct {
 	Updates []*updateJSON `json:"updates,omitempty"`
 	Haves   []string      `json:"haves,omitempty"` // the short ID in hex, a space, and the version
 	Grafts  []string      `json:"grafts,omitempty"`
-	Prunes  []string      `json:"prunes,omitempty"`
 	Ask     uint64        `json:"ask,string,omitempty"`
 	Ack     uint64        `json:"ack,string,omitempty"`
 
-	Messages []string `json:"messages,omitempty"` // seqno, signature, data and any via in hex, separated by spaces
+	Messages []string `json:"messages,omitempty"` // seqno, signature and data in hex, separated by spaces
 }
 
 func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
@@ -33,15 +32,8 @@ func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
 	for i := range f.Updates {
 		j.Updates = append(j.Updates, updateOf(&f.Updates[i]))
 	}
-	for _, owner := range f.Prunes {
-		j.Prunes = append(j.Prunes, fmt.Sprintf("%016x", owner))
-	}
 	for _, m := range f.Messages {
-		text := fmt.Sprintf("%x %x %x", m.Seqno, m.Signature, m.Data)
-		if m.Via != 0 {
-			text += fmt.Sprintf(" %016x", m.Via)
-		}
-		j.Messages = append(j.Messages, text)
+		j.Messages = append(j.Messages, fmt.Sprintf("%x %x %x", m.Seqno, m.Signature, m.Data))
 	}
 	return j
 }
@@ -68,23 +60,20 @@ func pushFrames() []vector {
 	unsigned := message("libp2p-pubsub:").bytes(1, append([]byte("\x00\x24\x08\x01\x12\x20"), alice.id[:]...)).
 		bytes(2, signed.Data).bytes(3, signed.Seqno[:]).bytes(4, []byte("/p2pnode/"+mainDomain.Network+"/state/main/1"))
 	signed.Signature = [64]byte(alice.sign(unsigned))
-	borrowed, encoded := signed, slices.Concat(signed.Seqno[:], signed.Signature[:], signed.Data)
-	borrowed.Via = bob.id.Short()
+	encoded := slices.Concat(signed.Seqno[:], signed.Signature[:], signed.Data)
 	shortest := message(nil).bytes(8, make([]byte, 73))
 	return []vector{
 		valid("push-update", "One update, and a request for an acknowledgement.",
 			wire.PushFrame{Topic: "main", Updates: []wire.Update{u}, Ask: 1}, topic().sub(2, slowUpdate(&u)).uint(6, 1)),
-		valid("push-lists", "Two haves, a graft of an unknown owner, a prune and an acknowledgement.",
+		valid("push-haves-and-graft", "Two haves, a graft of an unknown owner, and an acknowledgement.",
 			wire.PushFrame{
 				Topic: "main", Haves: []wire.PushVersion{{Owner: alice.id.Short(), Version: 300}, {Owner: bob.id.Short(), Version: 1}},
-				Grafts: []wire.PushVersion{{Owner: bob.id.Short()}}, Prunes: []wire.ShortID{alice.id.Short()}, Ack: 7,
+				Grafts: []wire.PushVersion{{Owner: bob.id.Short()}}, Ack: 7,
 			},
-			topic().bytes(3, append(version(alice.id, 300), version(bob.id, 1)...)).bytes(4, version(bob.id, 0)).
-				bytes(5, alice.id[:8]).uint(7, 7)),
+			topic().bytes(3, append(version(alice.id, 300), version(bob.id, 1)...)).bytes(4, version(bob.id, 0)).uint(7, 7)),
 		bad(classMalformed, "push-no-topic", "A frame without a topic.", message(nil).uint(7, 1)),
 		bad(classMalformed, "push-part", "An update with more.", topic().sub(2, slowUpdate(&part))),
 		bad(classMalformed, "push-have-without-version", "A list that ends after a short ID.", topic().bytes(3, alice.id[:8])),
-		bad(classMalformed, "push-short-prune", "A short ID of 7 bytes.", topic().bytes(5, alice.id[:7])),
 		bad(classMalformed, "push-ask-of-bytes", "A number with the wrong wire type.", topic().bytes(6, []byte{1})),
 		bad(classTooLarge, "push-65-updates", "One update too many.", bytes.Repeat(empty, wire.MaxFrameUpdates+1)).folded(empty),
 		valid("push-message", "A gossipsub message that alice has signed for the network "+mainDomain.Network+".",
@@ -94,11 +83,6 @@ func pushFrames() []vector {
 		bad(classTooLarge, "push-message-too-large", "Data of 64 KiB and one byte.",
 			topic().bytes(8, make([]byte, 72+wire.MaxRumor+1))).folded([]byte{0}),
 		bad(classTooLarge, "push-65-messages", "One message too many.", bytes.Repeat(shortest, wire.MaxFrameUpdates+1)).folded(shortest),
-		valid("push-vias", "A message on alice's own tree, and one that borrows bob's.",
-			wire.PushFrame{Topic: "main", Messages: []*wire.PushMessage{&signed, &borrowed}},
-			topic().bytes(8, encoded).bytes(8, encoded).bytes(9, append(make([]byte, 8), bob.id[:8]...))),
-		bad(classMalformed, "push-via-without-message", "More vias than messages.", topic().bytes(9, bob.id[:8])),
-		bad(classMalformed, "push-short-via", "A via of 7 bytes.", topic().bytes(8, make([]byte, 73)).bytes(9, bob.id[:7])),
 	}
 }
 

@@ -30,17 +30,18 @@ type vectorKey struct {
 }
 
 type vector struct {
-	Name    string  `json:"name"`
-	What    string  `json:"what"`
-	Kind    string  `json:"kind"`
-	Network string  `json:"network,omitempty"`
-	Topic   string  `json:"topic,omitempty"`
-	Hex     string  `json:"hex"`
-	Repeat  *run    `json:"repeat,omitempty"`
-	Tail    string  `json:"tail,omitempty"`
-	Foreign bool    `json:"foreign,omitempty"`
-	Error   string  `json:"error,omitempty"`
-	Expect  *expect `json:"expect,omitempty"`
+	Name     string  `json:"name"`
+	What     string  `json:"what"`
+	Kind     string  `json:"kind"`
+	Network  string  `json:"network,omitempty"`
+	Topic    string  `json:"topic,omitempty"`
+	Hex      string  `json:"hex"`
+	Repeat   *run    `json:"repeat,omitempty"`
+	Tail     string  `json:"tail,omitempty"`
+	Foreign  bool    `json:"foreign,omitempty"`
+	Optional string  `json:"optional,omitempty"`
+	Error    string  `json:"error,omitempty"`
+	Expect   *expect `json:"expect,omitempty"`
 }
 
 type run struct {

@@ -40,6 +40,7 @@ func (f *fakeAccess) Forget(_ context.Context, member peer.ID) (bool, error) {
 }
 
 func TestTheAccessListIsShownWithFullIDs(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	open, err := s.client.Access(t.Context())
@@ -71,6 +72,7 @@ func TestTheAccessListIsShownWithFullIDs(t *testing.T) {
 }
 
 func TestAccessChangesProduceTheExpectedMutations(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	change := func(c AccessChange) AccessChanged {
@@ -97,6 +99,7 @@ func TestAccessChangesProduceTheExpectedMutations(t *testing.T) {
 }
 
 func TestRevokeRejectsAnEmptyPeer(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	n.members[1].Name = "" // an empty peer must not match a member without a name either
 	s := serve(t, n)
@@ -109,6 +112,7 @@ func TestRevokeRejectsAnEmptyPeer(t *testing.T) {
 }
 
 func TestRejectedAccessChangeReportsTheReason(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	for _, c := range []struct {
@@ -140,6 +144,7 @@ func TestRejectedAccessChangeReportsTheReason(t *testing.T) {
 }
 
 func TestForbiddenWriteErrorNamesTheAllowedWriters(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	n.main().err = &replica.NotAllowedError{Key: "app/x", Prefix: "app/", Writers: []peer.ID{testPeer(2)}}

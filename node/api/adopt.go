@@ -56,6 +56,7 @@ func (s *Server) adopt(ctx context.Context, in *ExportReader, o replica.AdoptOpt
 	if err != nil {
 		return err
 	}
+	in.Options.Keep = func(_, key string) bool { return strings.HasPrefix(key, prefix) }
 	adoption := n.Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun, Overwrite: o.Overwrite})
 	if err := report.eachLine(in, func(snapshot *replica.Snapshot) error {
 		if err := adoption.Add(snapshot); err != nil {
@@ -119,7 +120,7 @@ func (s *Server) failAdopt(err error) *Error {
 	const inParts = "adopt a part of the keys on each of several nodes, with --prefix"
 	switch {
 	case errors.Is(err, replica.ErrBackupTooLarge):
-		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error(), "raise state.max_memory, or "+inParts)
+		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error()+s.budgetNote(), "raise state.max_memory, or "+inParts)
 	case errors.As(err, new(*replica.LimitedError)):
 		e := s.fail(err, "")
 		e.Detail = "nothing was adopted: " + e.Detail
@@ -133,4 +134,12 @@ func (s *Server) failAdopt(err error) *Error {
 		return e
 	}
 	return s.fail(err, "")
+}
+
+// budgetNote names the node's memory budget, for the end of a message.
+func (s *Server) budgetNote() string {
+	if s.full == nil {
+		return ""
+	}
+	return fmt.Sprintf(" of %d MiB", s.full.Replica().MaxMemory()>>20)
 }

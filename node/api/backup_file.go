@@ -6,6 +6,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -19,7 +20,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/consensus"
-	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const (
@@ -100,7 +100,7 @@ func (w *backupWriter) end() error { return w.out.line(w.sum.end()) }
 
 // backupReader reads a backup. Every *LineError that it returns is fatal.
 type backupReader struct {
-	lines  *ExportReader
+	lines  *lineReader
 	sum    checksum
 	head   backupHead
 	log    consensus.Backup
@@ -109,10 +109,14 @@ type backupReader struct {
 
 var errBackupTruncated = errors.New("the end of the backup is missing")
 
-// openBackup reads the first line.
-func openBackup(in io.Reader) (*backupReader, error) {
-	r := &backupReader{lines: &ExportReader{in: bufio.NewReaderSize(input.NewReader(in), 64<<10)}, sum: checksum{sha256.New()}}
-	line, err := r.lines.read()
+// openBackup reads the first line. The reader fails when ctx ends.
+func openBackup(ctx context.Context, in io.Reader) (*backupReader, error) {
+	lines, err := newLineReader(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	r := &backupReader{lines: lines, sum: checksum{sha256.New()}}
+	line, err := r.lines.read(nil)
 	switch schema := schemaOf(line); {
 	case errors.Is(err, io.EOF):
 		err = errors.New("the file is empty")
@@ -122,7 +126,7 @@ func openBackup(in io.Reader) (*backupReader, error) {
 		return nil, err
 	case line[0] == '[':
 		err = errors.New("is a JSON array, but a backup has one object per line: convert it with jq -c '.[]'")
-	case schema == ExportSchema:
+	case schema == exportSchema:
 		err = errors.New("this is a state export, not a backup: load it with 'p2pnode state import --adopt'")
 	case schema != backupSchema:
 		err = fmt.Errorf("is not the first line of a backup, a JSON object with the schema %s", backupSchema)
@@ -149,9 +153,11 @@ func (r *backupReader) decode(line []byte, v any) error {
 }
 
 // readAll reads the other lines, and calls take with each owner's state. Nothing may be acted on unless it returns nil.
-func (r *backupReader) readAll(take func(*replica.Snapshot) error) error {
+func (r *backupReader) readAll(o replica.ReadOptions, take func(*replica.Snapshot) error) error {
 	for {
-		line, err := r.lines.read()
+		r.lines.foreignLines, r.lines.foreignBytes = 0, 0 // any line that is not part of the backup has ended it
+		updates := &updateList{network: r.head.Network, options: o}
+		line, err := r.lines.read(updates)
 		if errors.Is(err, io.EOF) || errors.Is(err, errExportTruncated) {
 			return r.lines.fatal(errBackupTruncated)
 		}
@@ -162,7 +168,7 @@ func (r *backupReader) readAll(take func(*replica.Snapshot) error) error {
 		if schema == backupEndSchema {
 			return r.finish(line)
 		}
-		s, err := r.parse(schema, line)
+		s, err := r.parse(schema, line, updates)
 		if err != nil {
 			return r.lines.fatal(err)
 		}
@@ -176,7 +182,7 @@ func (r *backupReader) readAll(take func(*replica.Snapshot) error) error {
 }
 
 // parse reads a line between the first and the last. It returns a snapshot if the line is that of an owner.
-func (r *backupReader) parse(schema string, line []byte) (*replica.Snapshot, error) {
+func (r *backupReader) parse(schema string, line []byte, updates *updateList) (*replica.Snapshot, error) {
 	switch schema {
 	case backupLogSchema:
 		var p backupLogPart
@@ -187,7 +193,7 @@ func (r *backupReader) parse(schema string, line []byte) (*replica.Snapshot, err
 	case backupReportSchema:
 		return nil, r.decode(line, &r.report)
 	}
-	return openLine(line, r.head.Network)
+	return openLine(line, updates, r.head.Network)
 }
 
 func (r *backupReader) finish(line []byte) error {
@@ -195,7 +201,7 @@ func (r *backupReader) finish(line []byte) error {
 	if json.Unmarshal(line, &end) != nil || end != r.sum.end() || r.report.Schema == "" {
 		return r.lines.fatal(errors.New("the checksum does not match: lines were changed, moved, removed or added"))
 	}
-	switch _, err := r.lines.read(); {
+	switch _, err := r.lines.read(nil); {
 	case errors.Is(err, io.EOF):
 		return nil
 	case err == nil, errors.Is(err, errExportTruncated):
@@ -215,9 +221,10 @@ func IsBackup(in *bufio.Reader) bool {
 // VerifyBackup checks the signatures and the checksum of a backup without a node, and returns what it holds. It accepts the same forms
 // as an ExportReader. An error is a *LineError, or comes from in.
 func VerifyBackup(in io.Reader) (BackupReport, error) {
-	r, err := openBackup(in)
+	r, err := openBackup(context.Background(), in)
 	if err == nil {
-		err = r.readAll(func(*replica.Snapshot) error { return nil })
+		keepNothing := replica.ReadOptions{Keep: func(_, _ string) bool { return false }}
+		err = r.readAll(keepNothing, func(*replica.Snapshot) error { return nil })
 	}
 	if err != nil {
 		return BackupReport{}, err

@@ -14,7 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	. "github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 )
 
 // sampleBackup returns a backup with every kind of line.
@@ -42,6 +42,7 @@ func sampleBackup(t *testing.T) (string, BackupReport) {
 }
 
 func TestVerifyBackupAcceptsReformattedFile(t *testing.T) {
+	t.Parallel()
 	file, want := sampleBackup(t)
 	var indented bytes.Buffer
 	for line := range strings.Lines(file) {
@@ -55,6 +56,7 @@ func TestVerifyBackupAcceptsReformattedFile(t *testing.T) {
 }
 
 func TestVerifyBackupRejectsDamage(t *testing.T) {
+	t.Parallel()
 	file, _ := sampleBackup(t)
 	lines := slices.Collect(strings.Lines(file))
 	damaged := []string{file + file, file + "x"}

@@ -49,8 +49,8 @@ type BroadcastGap struct {
 	To     Uint64 `json:"to" doc:"the last missed seq, or 0"`
 }
 
-// BroadcastMark is the data of the events subscribed and skipped.
-type BroadcastMark struct {
+// broadcastMark is the data of the events subscribed and skipped.
+type broadcastMark struct {
 	ID string `json:"id,omitempty" doc:"the skipped event, to acknowledge"`
 }
 
@@ -68,8 +68,8 @@ type Consumer struct {
 	Pending int    `json:"pending" doc:"retained events that the consumer has not acknowledged"`
 }
 
-// Acknowledgement lists the deliveries that a consumer has processed.
-type Acknowledgement struct {
+// acknowledgement lists the deliveries that a consumer has processed.
+type acknowledgement struct {
 	IDs []string `json:"ids" minItems:"1" maxItems:"4096" doc:"each ID also acknowledges all earlier events of its author"`
 }
 
@@ -101,7 +101,7 @@ func decodeDelivery(raw rawEvent) (Delivery, error) {
 		g, err := decodeEvent[BroadcastGap](raw)
 		return Delivery{Type: raw.Name, ID: g.ID, Gap: &g}, err
 	}
-	m, err := decodeEvent[BroadcastMark](raw)
+	m, err := decodeEvent[broadcastMark](raw)
 	return Delivery{Type: raw.Name, ID: m.ID}, err
 }
 

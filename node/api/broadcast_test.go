@@ -34,6 +34,7 @@ func deliveries(t *testing.T, c *Client, o SubscribeOptions, n int, subscribed f
 }
 
 func TestBroadcastRoutes(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	ctx := t.Context()
 	send := func(name, payload string) BroadcastSent {
@@ -76,6 +77,7 @@ func TestBroadcastRoutes(t *testing.T) {
 }
 
 func TestAConsumerGetsWhatItHasNotAcknowledged(t *testing.T) {
+	t.Parallel()
 	_, client, cfg := realNode(t)
 	ctx := t.Context()
 	_, err := client.CreateConsumer(ctx, "c", false)
@@ -107,7 +109,7 @@ func TestAConsumerGetsWhatItHasNotAcknowledged(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(i)), []byte("damaged"), 0o600))
 	}
 	_, err = client.CreateConsumer(ctx, "more", false)
-	require.Equal(t, node.CodeTooManyConsumers, codeOf(t, err))
+	require.Equal(t, "too-many-consumers", codeOf(t, err))
 	_, err = client.Ack(ctx, "0", all[0].ID)
 	require.ErrorContains(t, err, "the file of consumer 0 is damaged")
 	require.NoError(t, client.DeleteConsumer(ctx, "0"))

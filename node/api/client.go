@@ -33,6 +33,8 @@ type Client struct {
 	topic     string
 	order     string                 // OrderTotal, or ""
 	reconnect *apiclient.Reconnector // nil without WithReconnect
+
+	withoutValues bool
 }
 
 // UnreachableError reports that no node responds at Addr.
@@ -190,6 +192,7 @@ type WriteOptions struct {
 	ContentType string        // Set only; "": text/plain for printable UTF-8, else application/octet-stream
 	TTL         time.Duration // Set only; at least 1 s, or 0 for no expiry
 	IfVersion   *uint64       // write only if the key is at this version (0: absent); else the code is version-conflict
+	IfMatch     string        // likewise, only if the key holds the write with this Value.ETag; "": any. Not together with IfVersion
 	Wait        string        // a number or "all": return once that many other live holders of the topic have the write; "": do not wait
 	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the write is kept
 }
@@ -213,7 +216,9 @@ func (c *Client) write(ctx context.Context, method, key string, value []byte, o 
 	if o.ContentType != "" {
 		req.Header.Set("Content-Type", o.ContentType)
 	}
-	apiclient.SetCondition(req, o.IfVersion)
+	if err := apiclient.SetCondition(req, o.IfVersion, o.IfMatch); err != nil {
+		return Written{}, clientError(err)
+	}
 	return do[Written](c, req)
 }
 
@@ -233,6 +238,13 @@ const (
 	// listDecoders is how many pages List decodes while it waits for the next. Decoding a page takes about as long as the node takes to send it.
 	listDecoders = 2
 )
+
+// WithoutValues returns a copy of c whose List and Snapshot ask the node to leave out Value and Text.
+func (c *Client) WithoutValues() *Client {
+	copied := *c
+	copied.withoutValues = true
+	return &copied
+}
 
 // List returns the selected entries, sorted by key and then by owner. It reads one page at a time, so concurrent writes may or
 // may not be included.
@@ -272,6 +284,9 @@ func (c *Client) rawPage(ctx context.Context, query url.Values, body *bytes.Buff
 	req, err := c.request(ctx, http.MethodGet, listPath, query, nil)
 	if err != nil {
 		return nil, err
+	}
+	if c.withoutValues {
+		req.Header.Set("Prefer", minimal)
 	}
 	if err := c.roundTripInto(body, req); err != nil {
 		return nil, err
@@ -333,7 +348,7 @@ func (c *Client) Job(ctx context.Context, job string) (Job, error) {
 // or the caller stops. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchJob(ctx context.Context, job string) iter.Seq2[Job, error] {
 	return func(yield func(Job, error) bool) {
-		for j, err := range watchNamed[Job](ctx, c, "/v1/jobs/"+url.PathEscape(job)+"/events", c.params(), EventJob) {
+		for j, err := range watchNamed[Job](ctx, c, "/v1/jobs/"+url.PathEscape(job)+"/events", c.params(), eventJob) {
 			if !yield(j, err) || j.Ended() {
 				return
 			}

@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// EventAggregate is the name of the events of GET /v1/watch/aggregates/{name}.
-const EventAggregate = "aggregate"
+// eventAggregate is the name of the events of GET /v1/watch/aggregates/{name}.
+const eventAggregate = "aggregate"
 
-// GaugeReport is the body of PUT /v1/aggregates/{name}.
-type GaugeReport struct {
+// gaugeReport is the body of PUT /v1/aggregates/{name}.
+type gaugeReport struct {
 	Value float64 `json:"value" doc:"between -1e100 and 1e100"`
 }
 
@@ -102,7 +102,7 @@ func (c *Client) aggregateParams(o AggregateOptions) url.Values {
 
 // SetGauge makes the node report a value under name.
 func (c *Client) SetGauge(ctx context.Context, name string, value float64, o GaugeOptions) (GaugeChange, error) {
-	body, err := json.Marshal(GaugeReport{value})
+	body, err := json.Marshal(gaugeReport{value})
 	if err != nil {
 		return GaugeChange{}, fmt.Errorf("encode gauge: %w", err)
 	}
@@ -137,5 +137,5 @@ func (c *Client) Aggregates(ctx context.Context) ([]Aggregate, error) {
 // WatchAggregate yields the aggregate of a gauge and then its changes, at most twice per second, until ctx ends or the caller stops. The
 // count is 0 while no live member reports the gauge. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchAggregate(ctx context.Context, name string, o AggregateOptions) iter.Seq2[Aggregate, error] {
-	return watchNamed[Aggregate](ctx, c, "/v1/watch/aggregates/"+url.PathEscape(name), c.aggregateParams(o), EventAggregate)
+	return watchNamed[Aggregate](ctx, c, "/v1/watch/aggregates/"+url.PathEscape(name), c.aggregateParams(o), eventAggregate)
 }

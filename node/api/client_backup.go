@@ -40,12 +40,7 @@ func (c *Client) Backup(ctx context.Context, out io.Writer) (BackupReport, error
 // *Error with the code bad-backup nothing has changed. A restore can be repeated. Errors from in are wrapped.
 func (c *Client) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (RestoreReport, error) {
 	query := params("topic", o.Topic, "prefix", o.Prefix, "from_network", o.FromNetwork,
-		"dry_run", strconv.FormatBool(o.DryRun), "no_keys", strconv.FormatBool(o.NoKeys))
-	if o.Overwrite { // a node of 0.3 rejects the parameter
-		query.Set("overwrite", "true")
-	}
-	if o.AccessOnly { // likewise
-		query.Set("access_only", "true")
-	}
+		"dry_run", strconv.FormatBool(o.DryRun), "no_keys", strconv.FormatBool(o.NoKeys),
+		"overwrite", strconv.FormatBool(o.Overwrite), "access_only", strconv.FormatBool(o.AccessOnly))
 	return upload[RestoreReport](ctx, c, restorePath, query, "backup", in)
 }

@@ -60,7 +60,7 @@ func (c *Client) Ack(ctx context.Context, consumer string, ids ...string) (Consu
 	if err := gossipstate.CheckName("consumer", consumer); err != nil {
 		return Consumer{}, invalidName(err)
 	}
-	return callJSON[Consumer](ctx, c, http.MethodPost, consumerPath+consumer+"/ack", c.params("order", c.order), Acknowledgement{ids})
+	return callJSON[Consumer](ctx, c, http.MethodPost, consumerPath+consumer+"/ack", c.params("order", c.order), acknowledgement{ids})
 }
 
 // callNamed sends a request to prefix + name. It checks the name first, because an invalid one could select another path.

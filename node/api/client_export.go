@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"sync"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -59,7 +58,7 @@ func (t *tail) Write(p []byte) (int, error) {
 // ended reports whether the last line written is the end line of an export.
 func (t *tail) ended() bool {
 	line := lastLine(t.last)
-	return schemaOf(line) == ExportEndSchema
+	return schemaOf(line) == exportEndSchema
 }
 
 func lastLine(text []byte) []byte {
@@ -82,11 +81,7 @@ func (c *Client) Adopt(ctx context.Context, in io.Reader, o replica.AdoptOptions
 	if o.Overwrite {
 		query.Set("overwrite", "true")
 	}
-	report, err := c.sendExport(ctx, in, query, o.DryRun)
-	if e, ok := errors.AsType[*Error](err); ok && slices.ContainsFunc(e.Errors, func(f Fault) bool { return f.Location == "query.adopt" }) {
-		e.Hint = "the node is too old to adopt keys: upgrade it"
-	}
-	return report, err
+	return c.sendExport(ctx, in, query, o.DryRun)
 }
 
 func (c *Client) sendExport(ctx context.Context, in io.Reader, query url.Values, dryRun bool) (ImportReport, error) {

@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 )
 
 // JobResults yields the results of a job in the order of its input, and ends after an error. While the job runs, later results may
@@ -30,8 +32,8 @@ func (c *Client) JobResults(ctx context.Context, job string) iter.Seq2[JobResult
 	}
 }
 
-// RetryJob runs the failed cells of an exec job that the node submitted again, and returns the job. It does nothing for a job that has
-// ended without failing. For a job that is running, cancelled or another node's, the error is an *Error with the code not-allowed.
+// RetryJob continues a cancelled job or a failed exec job that the node submitted, and returns the job. It does nothing for a job that is
+// done or exhausted. For a job that is running or another node's, the error is an *Error with the code not-allowed.
 func (c *Client) RetryJob(ctx context.Context, job string) (Job, error) {
 	return c.postToJob(ctx, job, "retry")
 }
@@ -67,6 +69,19 @@ func (c *Client) Workers(ctx context.Context, job string) ([]JobWorker, error) {
 // PauseJob stops the node's own work on a job until ResumeJob, also across restarts. It does nothing if the job has ended.
 func (c *Client) PauseJob(ctx context.Context, job string) (Job, error) {
 	return c.postToJob(ctx, job, "pause")
+}
+
+// DrainJob is like PauseJob, but first waits until the node's running programs of the job have ended, and starts no further ones.
+// If ctx ends before that, the node works on as before.
+func (c *Client) DrainJob(ctx context.Context, job string) (Job, error) {
+	return c.postToJob(ctx, job, "drain")
+}
+
+// StopDrained is like Stop, or with restarting like StopRestarting, but first waits as DrainJob does, for all jobs.
+func (c *Client) StopDrained(ctx context.Context, restarting bool) error {
+	query := url.Values{"drain": {"true"}, "restarting": {strconv.FormatBool(restarting)}}
+	_, err := call[json.RawMessage](ctx, c, http.MethodPost, "/v1/stop", query)
+	return err
 }
 
 // RefuseJob is like PauseJob, but tells the submitter not to expect the node to work on the job.

@@ -21,22 +21,28 @@ func (c *Client) LastNetcheck(ctx context.Context) (node.Netcheck, error) {
 	return get[node.Netcheck](ctx, c, "/v1/netcheck", nil)
 }
 
-// Peers returns the connected peers, sorted by ID.
+// Peers returns the connected peers, sorted by ID. The node pings them for their round trips, which can take 2.5 s.
 func (c *Client) Peers(ctx context.Context) ([]Peer, error) {
 	page, err := get[Page[Peer]](ctx, c, "/v1/peers", nil)
+	return page.Items, err
+}
+
+// PeersWithoutPing is like Peers, but causes no traffic. It has only the round trips that were measured in the last 15 s.
+func (c *Client) PeersWithoutPing(ctx context.Context) ([]Peer, error) {
+	page, err := get[Page[Peer]](ctx, c, "/v1/peers", params("no_ping", "true"))
 	return page.Items, err
 }
 
 // Connect connects the node to a peer, given as a multiaddr with /p2p/ or as a member. An *Error with the code peer-unreachable
 // has one line for each address that was tried.
 func (c *Client) Connect(ctx context.Context, addr string) (Peer, error) {
-	return callJSON[Peer](ctx, c, http.MethodPost, "/v1/peers", nil, PeerAddress{Addr: addr})
+	return callJSON[Peer](ctx, c, http.MethodPost, "/v1/peers", nil, peerAddress{Addr: addr})
 }
 
 // Disconnect closes the node's connections to a peer and returns the peer's ID. If the peer is not connected, the error is an
 // *Error with the code not-found.
 func (c *Client) Disconnect(ctx context.Context, who string) (id string, err error) {
-	was, err := call[PeerAddress](ctx, c, http.MethodDelete, "/v1/peers/"+url.PathEscape(who), nil)
+	was, err := call[peerAddress](ctx, c, http.MethodDelete, "/v1/peers/"+url.PathEscape(who), nil)
 	return strings.TrimPrefix(was.Addr, "/p2p/"), err
 }
 

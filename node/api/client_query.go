@@ -29,9 +29,9 @@ func (c *Client) Query(ctx context.Context, name string, payload []byte, o Query
 			var a QueryAnswer
 			switch {
 			case err != nil:
-			case e.Name == EventQueryDone:
+			case e.Name == eventQueryDone:
 				return
-			case e.Name == EventAnswer:
+			case e.Name == eventAnswer:
 				a, err = decodeEvent[QueryAnswer](e)
 			default:
 				continue

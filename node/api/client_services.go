@@ -11,8 +11,8 @@ import (
 	"strconv"
 )
 
-// EventServices is the name of the events of GET /v1/watch/services.
-const EventServices = "services"
+// eventServices is the name of the events of GET /v1/watch/services.
+const eventServices = "services"
 
 // ServiceInstance is one instance of a service. Its texts come from its node, so escape them for a terminal or a page.
 type ServiceInstance struct {
@@ -101,7 +101,7 @@ func (c *Client) Services(ctx context.Context, f ServiceFilter) (ServiceInstance
 func (c *Client) WatchServices(ctx context.Context, f ServiceFilter) iter.Seq2[ServiceInstances, error] {
 	query := f.params()
 	query.Set("name", f.Name)
-	return watchNamed[ServiceInstances](ctx, c, "/v1/watch/services", query, EventServices)
+	return watchNamed[ServiceInstances](ctx, c, "/v1/watch/services", query, eventServices)
 }
 
 func ownServicePath(id string) string { return "/v1/node/services/" + url.PathEscape(id) }

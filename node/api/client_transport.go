@@ -15,9 +15,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
-// etag formats a version for the ETag and If-Match headers.
-func etag(v Uint64) string { return `"` + v.String() + `"` }
-
 // URL path prefixes that are followed by a key.
 const (
 	stateKeys = "/v1/state/"

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -27,18 +28,20 @@ func (c *Client) Transact(ctx context.Context, txn Txn, o TxnOptions) (TxnResult
 			return TxnResult{}, problem(node.CodeBadKey, fmt.Sprintf("key %q: it is not UTF-8", clip(key)), "")
 		}
 	}
-	body, err := json.Marshal(txn)
-	if err != nil {
+	var body bytes.Buffer
+	encoder := json.NewEncoder(&body)
+	encoder.SetEscapeHTML(false) // it would take six bytes for each < and >
+	if err := encoder.Encode(txn); err != nil {
 		return TxnResult{}, err
 	}
-	if len(body) > MaxTxnBytes {
+	if body.Len() > MaxTxnBytes {
 		return TxnResult{}, problem(node.CodeValueTooLarge, fmt.Sprintf("the transaction takes more than %d MiB as JSON", MaxTxnBytes>>20), splitHint)
 	}
 	query := c.params("wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
 	if o.DryRun {
 		query.Set("dry_run", "true")
 	}
-	req, err := c.request(ctx, http.MethodPost, txnPath, query, body)
+	req, err := c.request(ctx, http.MethodPost, txnPath, query, body.Bytes())
 	if err != nil {
 		return TxnResult{}, err
 	}

@@ -76,14 +76,14 @@ func (r *transitionReader) open(ctx context.Context, c *Client) iter.Seq2[rawEve
 		lastID = "0" // the node answers any ID with a gap
 	}
 	r.opened = true
-	return c.streamAfter(ctx, http.MethodGet, "/v1/events", params("types", EventMember), nil, &lastID)
+	return c.streamAfter(ctx, http.MethodGet, "/v1/events", params("types", eventMember), nil, &lastID)
 }
 
 func (r *transitionReader) read(e rawEvent) ([]Transition, error) {
 	if e.Name == EventGap {
 		return []Transition{{}}, nil
 	}
-	return decodeNamed[Transition](e, EventMember)
+	return decodeNamed[Transition](e, eventMember)
 }
 
 // deliveryReader reads broadcast events.

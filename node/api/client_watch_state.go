@@ -20,7 +20,7 @@ type WatchOptions struct {
 	// is set, a watch that falls behind then gets only the keys that differ, instead of EventGap and all keys.
 	SkipUnchanged bool
 	// AwaitCurrent delays the first event until the node has been current on the topic since it started. Set it if the caller
-	// keeps values from an earlier watch: after a crash, the node may have older ones. Nodes up to release 0.4 do not wait.
+	// keeps values from an earlier watch: after a crash, the node may have older ones.
 	AwaitCurrent bool
 	// UserKeys leaves out the keys in which p2pnode keeps its jobs, unless Prefix begins with work/.
 	UserKeys bool

@@ -16,6 +16,7 @@ import (
 )
 
 func TestMemberWatchReportsWhatChangedDuringARestart(t *testing.T) {
+	t.Parallel()
 	listing := func(members ...MemberState) (stream string) {
 		for _, m := range members {
 			stream += sse(t, EventPut, m)
@@ -35,6 +36,7 @@ func TestMemberWatchReportsWhatChangedDuringARestart(t *testing.T) {
 }
 
 func TestRingWatchReportsWhatChangedDuringARestart(t *testing.T) {
+	t.Parallel()
 	type parts = []ring.Partition
 	x, y := RingSource{"x", parts{2}}, RingSource{"y", parts{3}}
 	client := scriptedStreams(t,
@@ -45,6 +47,7 @@ func TestRingWatchReportsWhatChangedDuringARestart(t *testing.T) {
 }
 
 func TestLockWatchReportsALockThatWasFreedDuringAnOutage(t *testing.T) {
+	t.Parallel()
 	var connections atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		const held = "event: lock\ndata: {\"name\":%q,\"held\":true,\"token\":\"1\"}\n\n"
@@ -74,6 +77,7 @@ func TestLockWatchReportsALockThatWasFreedDuringAnOutage(t *testing.T) {
 }
 
 func TestStreamsResumeAfterLastEventID(t *testing.T) {
+	t.Parallel()
 	_, c, _ := realNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

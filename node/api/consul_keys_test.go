@@ -58,6 +58,7 @@ func (c consulListener) write(t *testing.T, changes ...string) {
 }
 
 func TestConsulShowsOnlyTheListedPrefixes(t *testing.T) {
+	t.Parallel()
 	c := serveConsul(t, "127.0.0.1:0")
 	c.write(t, "app/a=1", "app/db/host=h", "app/db/port=", "app//../x=odd", "apple=secret", "~/own=secret", "web/a=2")
 	c.expect(t, "",
@@ -75,6 +76,7 @@ func TestConsulShowsOnlyTheListedPrefixes(t *testing.T) {
 }
 
 func TestConsulKeyQueryBlocksUntilAWholeBatch(t *testing.T) {
+	t.Parallel()
 	c := serveConsul(t, "127.0.0.1:0")
 	after := func(path string, changes ...string) string {
 		_, was := c.do("GET " + path)
@@ -100,6 +102,7 @@ func TestConsulKeyQueryBlocksUntilAWholeBatch(t *testing.T) {
 }
 
 func TestConsulRegistration(t *testing.T) {
+	t.Parallel()
 	c := serveConsul(t, "127.0.0.1:0")
 	const register = `PUT agent/service/register {"name": "pg", "id": "pg/p1", "port": 5441, "address": "127.0.0.1", "check": {"ttl": "1h"}}`
 	for _, header := range []string{"Origin", "Sec-Fetch-Site"} {
@@ -128,6 +131,7 @@ func TestConsulRegistration(t *testing.T) {
 }
 
 func TestConsulAppliesScopesAndLimitsOfTokens(t *testing.T) {
+	t.Parallel()
 	c := serveConsul(t, ":0")
 	const register = `PUT agent/service/register {"Port": 1, "Check": {"TTL": "1h"}, "Name": `
 	c.expect(t, "", register+`"db"}`, "403 .*no valid token")

@@ -79,6 +79,7 @@ func (c consulListener) get(params, header, value string) string {
 }
 
 func TestConsulOnLoopbackRefusesOnlyWebPages(t *testing.T) {
+	t.Parallel()
 	c := serveConsul(t, "127.0.0.1:0")
 	require.Equal(t, "200 []\n", c.get("", "Accept", "*/*"))
 	require.Equal(t, "200 []\n", c.get("", "X-Consul-Token", "left over from Consul"))
@@ -87,6 +88,7 @@ func TestConsulOnLoopbackRefusesOnlyWebPages(t *testing.T) {
 }
 
 func TestConsulBeyondLoopbackNeedsToken(t *testing.T) {
+	t.Parallel()
 	for _, listen := range []string{":0", "https://0.0.0.0:0"} {
 		c := serveConsul(t, listen)
 		require.Regexp(t, "^403 .*token create", c.get("", "Accept", "*/*"))
@@ -100,6 +102,7 @@ func TestConsulBeyondLoopbackNeedsToken(t *testing.T) {
 }
 
 func TestConsulBlockingQueryEndsWithError(t *testing.T) {
+	t.Parallel()
 	for want, interrupt := range map[string]func(consulListener){
 		"revoked": func(c consulListener) {
 			c.cfg.TokenFile = ""
@@ -124,6 +127,7 @@ func TestConsulBlockingQueryEndsWithError(t *testing.T) {
 }
 
 func TestConsulAddressIsValidated(t *testing.T) {
+	t.Parallel()
 	for listen, want := range map[string]string{"8500": "is not HOST:PORT", ":8500": "requires tokens", "https://localhost:8501": "requires a certificate"} {
 		cfg := config(t, "unix:api.sock")
 		cfg.Consul, cfg.TokenFile = listen, ""

@@ -145,7 +145,7 @@ func metricOf(m node.Metric) Metric {
 func peerOf(p node.Peer) Peer {
 	out := Peer{
 		ID: text(p.ID), Name: p.Name, Direction: p.Direction, Transport: p.Transport, Path: "direct",
-		Mesh: slices.Clone(p.Mesh), Agent: p.Agent, Since: stamp(p.Since),
+		Mesh: slices.Clone(p.Mesh), Shortcut: p.Shortcut, Avoided: p.Avoided, Agent: p.Agent, Since: stamp(p.Since),
 	}
 	if p.Relayed {
 		out.Path = "relay"
@@ -239,7 +239,7 @@ func valueOwnedBy(owner ownerFields, v *replica.Value) Value {
 	out := Value{
 		Key: v.Key, Owner: owner.id, Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
 		Size: len(v.Value), ContentType: v.ContentType, Written: stamp(v.Written), Expires: stamp(v.Expires),
-		Digest: owner.digest, Deleted: v.Deleted, Author: text(v.Author),
+		Digest: owner.digest, Deleted: v.Deleted, Author: text(v.Author), ETag: etagOf(v),
 	}
 	if v.Deleted {
 		return out

@@ -63,6 +63,7 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 }
 
 func TestDecodeAgreesWithPackageJSONOnEveryTypeOfTheAPI(t *testing.T) {
+	t.Parallel()
 	schemas := apiContract().types
 	require.Contains(t, schemas.Map(), "Change")
 	for name := range schemas.Map() {
@@ -82,6 +83,7 @@ func TestDecodeAgreesWithPackageJSONOnEveryTypeOfTheAPI(t *testing.T) {
 }
 
 func TestDecodeRefusesATruncatedResponse(t *testing.T) {
+	t.Parallel()
 	text := pageOf(t, 2)
 	for n := range len(text) {
 		require.Error(t, whitebox.Decode(text[:n:n], new(Page[Value])), "%s", text[:n])

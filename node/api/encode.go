@@ -88,6 +88,9 @@ func appendFields(b []byte, v *Value) []byte {
 	if v.Author != "" {
 		b = appendString(append(b, `,"author":`...), v.Author)
 	}
+	if v.ETag != "" {
+		b = appendString(append(b, `,"etag":`...), v.ETag)
+	}
 	return b
 }
 

@@ -16,6 +16,7 @@ import (
 
 // All fields have random values, so a field that is added to a type but not to its encoder fails this test.
 func TestResponsesAreEncodedAsPackageJSONWould(t *testing.T) {
+	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range 300 {
 		var page Page[Value]
@@ -40,6 +41,7 @@ func TestResponsesAreEncodedAsPackageJSONWould(t *testing.T) {
 }
 
 func TestATimeIsEncodedInUTCWithMilliseconds(t *testing.T) {
+	t.Parallel()
 	for want, at := range map[string]time.Time{
 		`null`:                       {},
 		`"1970-01-01T00:00:00.000Z"`: time.Unix(0, 0),

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // Error is an error response of the API, in the problem details format of RFC 9457.
@@ -90,16 +90,4 @@ const (
 )
 
 // clip truncates s to maxEcho bytes, at a rune boundary.
-func clip(s string) string { return clipTo(s, maxEcho) }
-
-func clipTo(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	const mark = "…"
-	cut := limit - len(mark)
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + mark
-}
+func clip(s string) string { return input.Clip(s, maxEcho) }

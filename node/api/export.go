@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -12,35 +13,22 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // Schema names of the lines of an export. An export is NDJSON: an ExportHead, one ExportedOwner per line, and an ExportEnd. A
 // change of format gets a new schema name.
 const (
-	ExportSchema    = "p2pnode.export/v1"
-	UpdateSchema    = "p2pnode.update/v1"
-	ExportEndSchema = "p2pnode.export-end/v1"
-)
-
-// The maximum length of a line of an export in bytes, excluding the newline.
-const (
-	// MaxExportLine holds an owner at the base limits, which takes 2 MiB in base64.
-	MaxExportLine = 4 << 20
-	// MaxLargeExportLine applies instead to the line of an owner. One at the large limits takes 103 MiB.
-	MaxLargeExportLine = 128 << 20
+	exportSchema    = "p2pnode.export/v1"
+	updateSchema    = "p2pnode.update/v1"
+	exportEndSchema = "p2pnode.export-end/v1"
 )
 
 // maxEndLine is the maximum length of an export's end line, so longer lines need not be parsed to rule that out.
 const maxEndLine = 1 << 10
 
-// maxForeignLines is how many consecutive lines may be blank or not part of an export before the rest is taken for other data. A
-// guess: damage to a file affects fewer lines, and endless input must not be read for ever.
-const maxForeignLines = 1000
-
 // ExportHead is the first line of an export.
 type ExportHead struct {
-	Schema   string `json:"schema"` // ExportSchema
+	Schema   string `json:"schema"` // exportSchema
 	Network  string `json:"network"`
 	Topic    string `json:"topic"`    // the requested topic; empty for all
 	Prefix   string `json:"prefix"`   // the requested prefix
@@ -48,10 +36,10 @@ type ExportHead struct {
 	Exported string `json:"exported"` // time of the export, RFC 3339
 }
 
-// ExportedOwner is one line of an export: the complete signed state of one owner on one topic. Open verifies it without needing
+// ExportedOwner is one line of an export: the complete signed state of one owner on one topic. It can be verified without
 // any other line.
 type ExportedOwner struct {
-	Schema     string   `json:"schema"` // UpdateSchema
+	Schema     string   `json:"schema"` // updateSchema
 	Network    string   `json:"network"`
 	Topic      string   `json:"topic"`
 	Owner      string   `json:"owner"`      // peer id
@@ -63,16 +51,16 @@ type ExportedOwner struct {
 
 // ExportEnd is the last line of an export. An export without it is truncated.
 type ExportEnd struct {
-	Schema string `json:"schema"` // ExportEndSchema
+	Schema string `json:"schema"` // exportEndSchema
 	Owners Uint64 `json:"owners"` // number of lines between the first and the last
 }
 
-// exportedOwner converts s to a line of an export.
+// exportedOwner converts s to a line of an export, without its updates.
 func exportedOwner(network string, s *replica.Snapshot) ExportedOwner {
 	d := s.Digest()
 	o := ExportedOwner{
-		Schema: UpdateSchema, Network: network, Topic: s.Topic(), Owner: text(s.Owner()), Generation: Uint64(d.Generation),
-		Version: Uint64(d.Version), Updates: s.Updates(),
+		Schema: updateSchema, Network: network, Topic: s.Topic(), Owner: text(s.Owner()), Generation: Uint64(d.Generation),
+		Version: Uint64(d.Version), Updates: [][]byte{},
 	}
 	if heard := s.Heard(); !heard.IsZero() {
 		o.Heard = Uint64(max(0, heard.UnixMilli()))
@@ -80,12 +68,22 @@ func exportedOwner(network string, s *replica.Snapshot) ExportedOwner {
 	return o
 }
 
-// Open verifies offline that o.Owner signed exactly this state for o.Network and o.Topic, and returns the snapshot.
-func (o *ExportedOwner) Open() (*replica.Snapshot, error) {
-	if o.Schema != UpdateSchema {
-		return nil, fmt.Errorf("schema: %q is not %s", clip(o.Schema), UpdateSchema)
+// openLine verifies that the owner of a line has signed exactly its state for network, and returns the snapshot.
+func openLine(line []byte, updates *updateList, network string) (*replica.Snapshot, error) {
+	var o ExportedOwner
+	err := readObject(line, map[string]any{
+		"schema": &o.Schema, "network": &o.Network, "topic": &o.Topic, "owner": &o.Owner, "generation": &o.Generation,
+		"version": &o.Version, "heard": &o.Heard, "updates": emptied{},
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case o.Network != network:
+		return nil, fmt.Errorf("network: %q differs from that of the first line, %q", clip(o.Network), clip(network))
+	case o.Schema != updateSchema:
+		return nil, fmt.Errorf("schema: %q is not %s", clip(o.Schema), updateSchema)
 	}
-	s, err := replica.OpenSnapshot(o.Network, o.Topic, o.Updates, unixMilli(o.Heard))
+	s, err := updates.finish(o.Topic, unixMilli(o.Heard))
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +107,7 @@ const exportStartLen = 4 << 10
 
 // IsExport peeks at in and reports whether it holds an export, as opposed to a Proof or anything else. The buffer of in must be
 // at least 256 bytes, or have the default size if the fields may be in any order. To accept gzip and UTF-16, wrap the source of in
-// with [input.NewReader].
+// with [input.Gunzip] and [input.NewReader].
 func IsExport(in *bufio.Reader) bool {
 	start, _ := in.Peek(min(exportStartLen, in.Size())) // the next read meets the error again
 	return exportStart.Match(start)
@@ -127,22 +125,30 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the underlying error.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// ExportReader reads an export, holding one line in memory at a time. It accepts the forms of [input.NewReader], blank lines, and
-// objects that are indented over several lines, as jq prints them.
+// ExportReader reads an export in linear time. It holds at most one owner's state, and never the text of its updates as a whole. It
+// accepts gzip, the forms of [input.NewReader], blank lines, and objects that are indented over several lines, as jq prints them.
 type ExportReader struct {
-	Head    ExportHead // the first line, set by NewExportReader
-	in      *bufio.Reader
-	line    int
-	buf     []byte
-	n       int  // owners so far, bad ones included
-	foreign int  // consecutive lines that are not part of an export
-	end     bool // the last line was read
+	Head    ExportHead          // the first line, set by NewExportReader
+	Options replica.ReadOptions // limit what Next keeps of an owner's state
+
+	*lineReader
+	n   int  // owners so far, bad ones included
+	end bool // the last line was read
 }
 
 // NewExportReader reads the first line of an export. It returns a fatal *LineError or an error from in.
 func NewExportReader(in io.Reader) (*ExportReader, error) {
-	r := &ExportReader{in: bufio.NewReaderSize(input.NewReader(in), 64<<10)}
-	line, err := r.read()
+	return openExport(context.Background(), in)
+}
+
+// openExport is NewExportReader for a reader that fails when ctx ends.
+func openExport(ctx context.Context, in io.Reader) (*ExportReader, error) {
+	lines, err := newLineReader(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	r := &ExportReader{lineReader: lines}
+	line, err := r.read(nil)
 	if errors.Is(err, io.EOF) {
 		return nil, r.fatal(errors.New("the file is empty"))
 	}
@@ -157,8 +163,8 @@ func NewExportReader(in io.Reader) (*ExportReader, error) {
 		err = errors.New("is a JSON array, but an export has one object per line: convert it with jq -c '.[]'")
 	} else if schema := schemaOf(line); schema == backupSchema {
 		err = errors.New("this is a backup, not a state export: load it with 'p2pnode restore'")
-	} else if schema != ExportSchema {
-		err = fmt.Errorf("not an export header: schema %q is not %s", clip(schema), ExportSchema)
+	} else if schema != exportSchema {
+		err = fmt.Errorf("not an export header: schema %q is not %s", clip(schema), exportSchema)
 	}
 	if err != nil {
 		return nil, r.fatal(err)
@@ -183,7 +189,8 @@ func (r *ExportReader) Line() int { return r.line }
 // Next verifies and returns the next owner's snapshot. It returns io.EOF after the last line of a complete export. Other errors
 // come from the underlying reader or are a *LineError, after which Next may be called again unless the error is Fatal.
 func (r *ExportReader) Next() (*replica.Snapshot, error) {
-	line, err := r.read()
+	updates := &updateList{network: r.Head.Network, options: r.Options}
+	line, err := r.read(updates)
 	if errors.Is(err, io.EOF) {
 		if !r.end {
 			return nil, r.fatal(errors.New("the end of the file is missing: export again, or use the lines that are present"))
@@ -196,39 +203,21 @@ func (r *ExportReader) Next() (*replica.Snapshot, error) {
 	switch {
 	case r.end:
 		return nil, r.fatal(errors.New("follows the last line of the export"))
-	case len(line) < maxEndLine && schemaOf(line) == ExportEndSchema:
+	case len(line) < maxEndLine && schemaOf(line) == exportEndSchema:
 		return nil, r.finish(line)
 	}
 	r.n++
-	s, err := openLine(line, r.Head.Network)
-	if err != nil && schemaOf(line) != UpdateSchema {
-		r.foreign++
+	s, err := openLine(line, updates, r.Head.Network)
+	if err != nil && schemaOf(line) != updateSchema {
+		r.foreignLines++
 	} else {
-		r.foreign = 0
+		r.foreignLines, r.foreignBytes = 0, 0
 	}
 	if err != nil {
 		return nil, &LineError{Line: r.line, Err: err}
 	}
 	return s, nil
 }
-
-func openLine(line []byte, network string) (*replica.Snapshot, error) {
-	var o ExportedOwner
-	err := readObject(line, map[string]any{
-		"schema": &o.Schema, "network": &o.Network, "topic": &o.Topic, "owner": &o.Owner, "generation": &o.Generation,
-		"version": &o.Version, "heard": &o.Heard, "updates": (*parts)(&o.Updates),
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case o.Network != network:
-		return nil, fmt.Errorf("network: %q differs from that of the first line, %q", clip(o.Network), clip(network))
-	}
-	return o.Open()
-}
-
-// parts are the updates of one owner.
-type parts [][]byte
 
 // finish parses the end line and checks that nothing follows it.
 func (r *ExportReader) finish(line []byte) error {
@@ -241,74 +230,6 @@ func (r *ExportReader) finish(line []byte) error {
 	}
 	_, err := r.Next()
 	return err
-}
-
-func (r *ExportReader) fatal(err error) error {
-	return &LineError{Line: max(1, r.line), Err: err, Fatal: true}
-}
-
-var errExportTruncated = errors.New("ends too early: the file is truncated; export again, or use the lines before this one")
-
-// read returns the text of the next object, which is not empty. The memory is used again.
-func (r *ExportReader) read() ([]byte, error) {
-	for r.buf = r.buf[:0]; ; {
-		if r.foreign >= maxForeignLines {
-			return nil, r.fatal(fmt.Errorf("%d lines in a row are not part of an export, so the rest was not read", maxForeignLines))
-		}
-		start := len(r.buf)
-		err := r.appendLine()
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, err
-		}
-		text, last := bytes.TrimSpace(r.buf), bytes.TrimRight(r.buf[start:], " \t\n")
-		switch {
-		case len(text) == 0 && err != nil:
-			return nil, io.EOF
-		case len(text) == 0:
-			r.buf, r.foreign = r.buf[:0], r.foreign+1
-		case err != nil && !json.Valid(text): // valid JSON only lacks the last line end, which editors remove
-			return nil, r.fatal(errExportTruncated)
-		case err == nil && start == 0 && string(last) == "{" && r.indented(), err == nil && start > 0 && string(last) != "}":
-			// The object continues on the next line.
-		default:
-			return text, nil
-		}
-	}
-}
-
-// indented reports whether the next line begins with white space.
-func (r *ExportReader) indented() bool {
-	next, err := r.in.Peek(1)
-	return err == nil && (next[0] == ' ' || next[0] == '\t')
-}
-
-// appendLine appends the next line to r.buf. It returns io.EOF if the input ends before a line end.
-func (r *ExportReader) appendLine() error {
-	for start := len(r.buf); ; {
-		piece, err := r.in.ReadSlice('\n')
-		if len(r.buf) == start && len(piece) > 0 {
-			r.line++
-		}
-		if limit := lineLimit(r.buf, len(piece)); len(r.buf)+len(piece) > limit+1 {
-			return r.fatal(fmt.Errorf("is longer than %d MiB", limit>>20))
-		}
-		r.buf = append(r.buf, piece...)
-		if errors.Is(err, input.ErrFormat) {
-			return r.fatal(err)
-		}
-		if !errors.Is(err, bufio.ErrBufferFull) {
-			return err
-		}
-	}
-}
-
-// lineLimit returns the maximum length of the line that begins with start and continues with more bytes. Only the line of an owner may
-// exceed MaxExportLine, so that other files are rejected early.
-func lineLimit(start []byte, more int) int {
-	if len(start)+more > MaxExportLine && bytes.Contains(start[:min(len(start), MaxExportLine)], []byte(`"updates"`)) {
-		return MaxLargeExportLine
-	}
-	return MaxExportLine
 }
 
 // exportWriter writes the lines of an export.
@@ -331,34 +252,30 @@ func (w *exportWriter) line(v any) error {
 // owner writes the line of s one update at a time, so that the line of a large owner is never in memory as a whole.
 func (w *exportWriter) owner(network string, s *replica.Snapshot) error {
 	w.owners++
-	o := exportedOwner(network, s)
-	updates := o.Updates
-	o.Updates = [][]byte{}
-	b, err := json.Marshal(o)
+	b, err := json.Marshal(exportedOwner(network, s))
 	if err != nil {
 		return err
 	}
 	b = bytes.TrimSuffix(b, []byte("]}")) // Updates is the last field
-	for i, u := range updates {
-		if i > 0 {
-			if _, err := w.out.Write(b); err != nil {
-				return err
-			}
-			b = append(b[:0], ',')
+	quote := `"`
+	for u := range s.EachUpdate {
+		b = append(base64.StdEncoding.AppendEncode(append(b, quote...), u), '"')
+		if _, err := w.out.Write(b); err != nil {
+			return err
 		}
-		b = append(base64.StdEncoding.AppendEncode(append(b, '"'), u), '"')
+		b, quote = b[:0], `,"`
 	}
 	_, err = w.out.Write(append(b, "]}\n"...))
 	return err
 }
 
 func (w *exportWriter) end() error {
-	return w.line(ExportEnd{Schema: ExportEndSchema, Owners: Uint64(w.owners)})
+	return w.line(ExportEnd{Schema: exportEndSchema, Owners: Uint64(w.owners)})
 }
 
 // exportHead returns the first line of an export made by the node self.
 func exportHead(network, self string, o replica.ExportOptions, now time.Time) ExportHead {
 	return ExportHead{
-		Schema: ExportSchema, Network: network, Topic: o.Topic, Prefix: o.Prefix, Node: self, Exported: now.UTC().Format(timeLayout),
+		Schema: exportSchema, Network: network, Topic: o.Topic, Prefix: o.Prefix, Node: self, Exported: now.UTC().Format(timeLayout),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -49,6 +50,7 @@ func reencoded(t *testing.T, export, indent string) string {
 }
 
 func TestAnExportIsReadInEverySavedForm(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	want, err := s.client.Import(t.Context(), strings.NewReader(export), true)
 	require.NoError(t, err)
@@ -59,9 +61,13 @@ func TestAnExportIsReadInEverySavedForm(t *testing.T) {
 		"blank lines":  "\n" + strings.ReplaceAll(export, "\n", "\n \n") + " ",
 		"sorted keys":  reencoded(t, export, ""),
 		"indented":     reencoded(t, export, "  "),
+		"topic last":   regexp.MustCompile(`("topic":"main"),(.*"updates".*)}`).ReplaceAllString(export, "$2,$1}"),
+		"escapes":      strings.ReplaceAll(export, "+", `\u002B`),
 		"gzip":         gzipped(t, export),
 	} {
-		require.True(t, IsExport(bufio.NewReader(input.NewReader(strings.NewReader(form)))), name)
+		unpacked, err := input.Gunzip(strings.NewReader(form))
+		require.NoError(t, err)
+		require.True(t, IsExport(bufio.NewReader(input.NewReader(unpacked))), name)
 		got, err := s.client.Import(t.Context(), strings.NewReader(form), true)
 		require.NoError(t, err, name)
 		require.Equal(t, want, got, name)
@@ -78,6 +84,7 @@ func TestAnExportIsReadInEverySavedForm(t *testing.T) {
 }
 
 func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	neverEnding := func(text string) io.Reader {
 		r, w := io.Pipe()
@@ -95,6 +102,7 @@ func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
 }
 
 func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
+	t.Parallel()
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("secret")))
 	for _, form := range []string{
 		"ci:read:" + hash + "\n", "\ufeff# tokens\r\n\r\nci:read:" + hash + "\r\n", utf16(t, "ci:read:"+hash),
@@ -110,6 +118,7 @@ func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
 }
 
 func TestAnInvalidHeaderValueIsNotAConnectionFailure(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	_, badType := s.client.Set(t.Context(), "k", nil, WriteOptions{ContentType: "text/plain\r"})
 	_, badToken := s.client.WithToken("sec\nret").Node(t.Context())
@@ -126,6 +135,7 @@ func printed(value []byte) *string {
 }
 
 func TestOrdinaryTextIsPrintable(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"a\r\nb", "5\u00a0km", "نامه\u200cها\u200f", "👩\u200d💻", "\ufeffa"} {
 		require.Equal(t, &text, printed([]byte(text)))
 	}

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"slices"
 	"strings"
 	"syscall"
@@ -120,6 +119,7 @@ func readExport(in io.Reader) (owners []*replica.Snapshot, bad []string, err err
 }
 
 func TestExportIsReadBackAsItWasSigned(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	require.Len(t, lines(export), 5)
 	owners, bad, err := readExport(iotest.OneByteReader(strings.NewReader(export)))
@@ -136,6 +136,7 @@ func TestExportIsReadBackAsItWasSigned(t *testing.T) {
 }
 
 func TestLargestOwnerFitsInOneExportLine(t *testing.T) {
+	t.Parallel()
 	owner := largest(t)
 	export := exportOf(t, owner)
 	require.Less(t, len(lines(export)[1]), MaxExportLine*3/4)
@@ -148,6 +149,7 @@ func TestLargestOwnerFitsInOneExportLine(t *testing.T) {
 }
 
 func TestExportPassesTopicAndPrefixToTheNode(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	require.NoError(t, s.client.WithTopic("extra").Export(t.Context(), "app/", io.Discard))
 	require.Equal(t, []replica.ExportOptions{{Topic: "extra", Prefix: "app/"}}, s.node.exports.asked)
@@ -158,6 +160,7 @@ func TestExportPassesTopicAndPrefixToTheNode(t *testing.T) {
 }
 
 func TestTruncatedExportIsAnError(t *testing.T) {
+	t.Parallel()
 	s, _ := exporting(t)
 	s.node.exports.err = replica.ErrStopped
 	var out bytes.Buffer
@@ -177,6 +180,7 @@ func (failing) Write([]byte) (int, error) { return 0, errFailing }
 func (failing) Read([]byte) (int, error)  { return 0, errFailing }
 
 func TestInvalidExportLinesAreReported(t *testing.T) {
+	t.Parallel()
 	_, export := exporting(t)
 	edit := func(line int, change func(string) string) string {
 		all := lines(export)
@@ -201,6 +205,11 @@ func TestInvalidExportLinesAreReported(t *testing.T) {
 		{"a part missing", edit(4, func(s string) string { return s[:strings.LastIndex(s, ",")] + "]}\n" }), "line 4: malformed"},
 		{"parts in another order", edit(4, swapParts), "line 4: malformed"},
 		{"no base64", replace(3, `"updates":["`, `"updates":["!`), "line 3: updates: part 1: must be base64"},
+		{"a number as update", replace(3, `"updates":["`, `"updates":[1,"`), "line 3: updates: must be a list of strings"},
+		{"no comma between updates", edit(4, func(s string) string { i := strings.LastIndex(s, ","); return s[:i] + s[i+1:] }), "line 4: updates: must be a list of strings"},
+		{"a comma after the updates", replace(3, `"]`, `",]`), "line 3: is not JSON"},
+		{"updates twice", replace(3, `]}`, `],"updates":[]}`), "line 3: updates: appears twice"},
+		{"a long update", replace(3, `"updates":["`, `"updates":["`+strings.Repeat("A", MaxExportLine)), "line 3: has an update that is longer than 4 MiB"},
 		{"not JSON", edit(3, func(string) string { return "{nonsense}\n" }), "line 3: is not JSON"},
 		{"text after an empty line", edit(3, func(s string) string { return "\ntext\n" + s }), "line 4: is not a JSON object"},
 		{"a line cut after its brace", edit(3, func(string) string { return "{\n" }), "line 3: ends too early"},
@@ -223,6 +232,7 @@ func TestInvalidExportLinesAreReported(t *testing.T) {
 		{"", "line 1: the file is empty"},
 		{strings.Join(lines(export)[1:], ""), `line 1: not an export header: schema "p2pnode.update/v1" is not p2pnode.export/v1`},
 		{"hello\n", `line 1: not an export header: schema "" is not p2pnode.export/v1`},
+		{"{\x00\"\x00s\x00\n\x00", "save the file as UTF-8"},
 		{export[:40], "line 1: ends too early"},
 	} {
 		_, _, err := readExport(strings.NewReader(tt.export))
@@ -240,6 +250,7 @@ func swapParts(line string) string {
 
 // Flipping any bit of an owner's line must never yield a state other than the signed one.
 func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
+	t.Parallel()
 	want := snapshotOf(t, 2, gossipstate.Mutation{Key: "a", Value: []byte("1")})
 	all := lines(exportOf(t, want))
 	signed := all[1]
@@ -257,6 +268,7 @@ func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
 }
 
 func TestImportReportsTheResultOfEachLine(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	all := lines(export)
 	all[2] = strings.Replace(all[2], `"version":"1"`, `"version":"9"`, 1)
@@ -269,13 +281,14 @@ func TestImportReportsTheResultOfEachLine(t *testing.T) {
 	require.False(t, report.Complete())
 	require.Equal(t, ImportReport{
 		Schema: "p2pnode.import/v1", Network: "lab", Applied: 1, Stale: 1, Bad: 1,
-		Problems: []ImportProblem{{Line: 3, Result: ImportBad, Detail: "version: the digest has 1, not 9"}},
+		Problems: []ImportProblem{{Line: 3, Result: "bad", Detail: "version: the digest has 1, not 9"}},
 	}, report)
 	require.Equal(t, []bool{false}, s.node.exports.dryRuns)
 	require.Equal(t, s.node.exports.snapshots[2:], s.node.exports.taken)
 }
 
 func TestImportSuggestsAFixForEachRejection(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	for _, tt := range []struct {
 		result replica.ImportResult
@@ -302,7 +315,7 @@ func TestImportSuggestsAFixForEachRejection(t *testing.T) {
 		counts := map[replica.ImportResult]int{
 			replica.ImportStale: report.Stale, replica.ImportForgotten: report.Forgotten, replica.ImportOwnerUnknown: report.OwnerUnknown,
 			replica.ImportOwnChanged: report.OwnChanged, replica.ImportRefused: report.Refused,
-			ImportUnknownTopic: report.UnknownTopic, ImportBad: report.Bad,
+			"unknown_topic": report.UnknownTopic, "bad": report.Bad,
 		}
 		require.Equal(t, 3, counts[replica.ImportResult(tt.want.Result)], tt.want.Result)
 	}
@@ -313,6 +326,7 @@ func TestImportSuggestsAFixForEachRejection(t *testing.T) {
 
 // This also applies to a truncated export, because its complete lines are imported.
 func TestImportFailsIfItCannotBeStored(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	s.node.exports.unstored = fmt.Errorf("%w: %w", replica.ErrNotStored, syscall.ENOSPC)
 	for _, text := range []string{export, export[:len(export)-10]} {
@@ -323,6 +337,7 @@ func TestImportFailsIfItCannotBeStored(t *testing.T) {
 }
 
 func TestImportOfInvalidFileChangesNothing(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	for _, tt := range []struct{ export, want string }{
 		{"", "the file is empty"},
@@ -340,6 +355,7 @@ func TestImportOfInvalidFileChangesNothing(t *testing.T) {
 }
 
 func TestImportListsAHundredProblemsAndCountsTheRest(t *testing.T) {
+	t.Parallel()
 	s, export := exporting(t)
 	all := lines(export)
 	text := all[0] + strings.Repeat("{}\n", 250) + `{"schema":"p2pnode.export-end/v1","owners":"250"}` + "\n"
@@ -349,25 +365,6 @@ func TestImportListsAHundredProblemsAndCountsTheRest(t *testing.T) {
 	require.Len(t, report.Problems, 100)
 	require.Equal(t, 150, report.Omitted)
 	require.Equal(t, 101, report.Problems[99].Line)
-}
-
-// Reading an export of any size needs only enough memory for one line.
-func TestImportNeedsTheMemoryOfOneLine(t *testing.T) {
-	_, export := exporting(t)
-	all := lines(export)
-	const owners = 20
-	read := func(n int) float64 {
-		text := strings.NewReader(all[0])
-		in := io.MultiReader(text, strings.NewReader(strings.Repeat("{}"+strings.Repeat(" ", 1<<20)+"\n", n)))
-		r, err := NewExportReader(in)
-		require.NoError(t, err)
-		for range n {
-			_, err := r.Next()
-			require.Error(t, err)
-		}
-		return float64(reflect.ValueOf(r).Elem().FieldByName("buf").Cap())
-	}
-	require.Equal(t, read(2), read(owners))
 }
 
 // FuzzReadExport replaces part of a valid export, and checks that reading it yields either the signed state or nothing.

@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // fail converts an error of the node to an API error. key is the key concerned, or "".
@@ -101,6 +102,8 @@ func versionConflict(c *replica.ConflictError) *Error {
 	switch {
 	case c.Have == 0:
 		detail = fmt.Sprintf("%s does not exist, expected version %d", clip(c.Key), c.Want)
+	case c.Want == c.Have:
+		detail = fmt.Sprintf("%s is at version %d, but holds a different write than the ETag names", clip(c.Key), c.Have)
 	case c.Want == 0:
 		detail = fmt.Sprintf("%s is at version %d, expected it not to exist", clip(c.Key), c.Have)
 	default:
@@ -151,7 +154,7 @@ func fromHuma(m *huma.ErrorModel, op *huma.Operation) *Error {
 	}
 	e.Status = m.Status
 	for _, d := range m.Errors[:min(len(m.Errors), maxFaults)] {
-		f := Fault{Location: clipTo(d.Location, maxFault), Message: clipTo(d.Message, maxFault)}
+		f := Fault{Location: input.Clip(d.Location, maxFault), Message: input.Clip(d.Message, maxFault)}
 		if d.Value != nil {
 			f.Value = clip(fmt.Sprint(d.Value))
 		}

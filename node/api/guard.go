@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 type contextKey int
@@ -160,7 +161,7 @@ func writeProblem(w http.ResponseWriter, r *http.Request, e *Error) {
 
 // complete fills in what an Error says about its request, and bounds the texts that may quote it.
 func complete(e *Error, r *http.Request) {
-	e.Detail, e.Hint = clipTo(e.Detail, maxMessage), clipTo(e.Hint, maxMessage)
+	e.Detail, e.Hint = input.Clip(e.Detail, maxMessage), input.Clip(e.Hint, maxMessage)
 	e.Instance = clip(r.URL.Path)
 	e.RequestID = requestID(r.Context())
 }

@@ -11,6 +11,7 @@ import (
 )
 
 func TestLivezIgnoresFailedReadinessChecks(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	n.setReadiness(node.Check{Name: "sync", Status: node.CheckFail, Detail: "no sync with a peer yet"})
 	s := serve(t, n)
@@ -22,6 +23,7 @@ func TestLivezIgnoresFailedReadinessChecks(t *testing.T) {
 }
 
 func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	started := node.Check{Name: "started", Status: node.CheckOK, Detail: "for 3 s"}
@@ -46,6 +48,7 @@ func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
 }
 
 func TestHealthReportsWorstStatusAndHints(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	n.health = []node.Check{
 		{Name: "clock", Status: node.CheckWarn, Detail: "+61.0 s", Hint: "turn on NTP"},
@@ -67,6 +70,7 @@ func TestHealthReportsWorstStatusAndHints(t *testing.T) {
 
 // The first node of a network passes its checks although it has no peers.
 func TestARealFirstNodeIsHealthyAndReadyAlone(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	h, err := client.Readyz(t.Context())
 	require.NoError(t, err)
@@ -89,6 +93,7 @@ func TestARealFirstNodeIsHealthyAndReadyAlone(t *testing.T) {
 
 // A node that reaches no peer is live but not ready, because it may lack the network's state.
 func TestRealNodeWithoutItsBootstrapPeerIsLiveButNotReady(t *testing.T) {
+	t.Parallel()
 	cfg := node.DefaultConfig(node.ProfileLocal)
 	cfg.DataDir = t.TempDir()
 	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}

@@ -13,6 +13,7 @@ import (
 )
 
 func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "k", []byte("first"), WriteOptions{ContentType: "text/x-colour"})
 	require.NoError(t, err)
@@ -59,6 +60,7 @@ func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
 }
 
 func TestHistoryResponseFormat(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a/b", "1")
 	a := s.raw("GET", "/v1/state/a/b?history=1", "")
@@ -70,7 +72,7 @@ func TestHistoryResponseFormat(t *testing.T) {
 	require.Equal(t, true, all["items"].([]any)[0].(map[string]any)["current"])
 
 	a = s.raw("GET", "/v1/state/a/b?at=1", "")
-	require.Equal(t, `"1"`, a.header.Get("ETag"))
+	require.Regexp(t, `^"1-`, a.header.Get("ETag"))
 	require.Equal(t, "a/b", object(t, a.body)["key"])
 	for _, query := range []string{"at=0", "at=x", "at=18446744073709551616", "at=1&history=1"} {
 		e := s.raw("GET", "/v1/state/a/b?"+query, "").problem(t)
@@ -81,6 +83,7 @@ func TestHistoryResponseFormat(t *testing.T) {
 
 // If a condition fails, nothing is written. This applies to PUT and DELETE, and to shared and owned keys.
 func TestFailedPreconditionReturns412(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for _, key := range []string{"k", "~/k"} {
 		set(t, s.client, key, "1")
@@ -102,6 +105,7 @@ func TestFailedPreconditionReturns412(t *testing.T) {
 }
 
 func TestLostEventExplainsWhyTheValueLost(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "k", "red")
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))

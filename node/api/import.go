@@ -11,10 +11,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Results for a line of an import, in addition to replica.ImportResults.
+// Results for a line of an import, in addition to those of replica.ImportResult.
 const (
-	ImportBad          = "bad"           // the line is malformed or failed verification
-	ImportUnknownTopic = "unknown_topic" // the node has not joined the line's topic
+	importBad          = "bad"           // the line is malformed or failed verification
+	importUnknownTopic = "unknown_topic" // the node has not joined the line's topic
 )
 
 // ImportReport counts the lines of an imported export by outcome.
@@ -78,9 +78,9 @@ func (r *ImportReport) counter(result string) *int {
 		return &r.OwnChanged
 	case replica.ImportRefused:
 		return &r.Refused
-	case ImportUnknownTopic:
+	case importUnknownTopic:
 		return &r.UnknownTopic
-	case ImportBad:
+	case importBad:
 		return &r.Bad
 	}
 	panic(fmt.Sprintf("api: no such result of an import: %q", result))
@@ -95,7 +95,7 @@ func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer I
 	if im, ok := importer.(interface{ Transient() replica.Transient }); ok && im.Transient().Keys > 0 {
 		t := im.Transient()
 		r.warn(fmt.Sprintf("keys that will not last, because their owners are not running: %d; they can be dropped from %s on (membership.forget_after)",
-			t.Keys, t.Until.UTC().Format(time.RFC3339)), "keys under ~/ and work/ need their owner; to keep shared keys in an open wan network, run 'p2pnode state import --adopt'")
+			t.Keys, t.Until.UTC().Format(time.RFC3339)), "keys under ~/ and work/ need their owner; to keep shared keys with state.keep = false, run 'p2pnode state import --adopt'")
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func (r *ImportReport) eachLine(in *ExportReader, take func(*replica.Snapshot) e
 		case errors.Is(err, io.EOF):
 			return nil
 		case errors.As(err, &bad):
-			p := ImportProblem{Line: bad.Line, Result: ImportBad, Detail: bad.Err.Error()}
+			p := ImportProblem{Line: bad.Line, Result: importBad, Detail: bad.Err.Error()}
 			r.add(p)
 			if bad.Fatal {
 				r.Problems[len(r.Problems)-1] = p // the reason for stopping is listed even if the list is full
@@ -131,7 +131,7 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	var topic *replica.UnknownTopicError
 	switch {
 	case errors.As(err, &topic):
-		p.Result, p.Detail = ImportUnknownTopic, fmt.Sprintf("this node is not on topic %q: run 'p2pnode topics join %s'", s.Topic(), s.Topic())
+		p.Result, p.Detail = importUnknownTopic, fmt.Sprintf("this node is not on topic %q: run 'p2pnode topics join %s'", s.Topic(), s.Topic())
 	case err != nil && result != replica.ImportRefused:
 		return err
 	case result == replica.ImportRefused:

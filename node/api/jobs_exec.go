@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
@@ -34,7 +35,22 @@ type JobExec struct {
 	Retrying       int     `json:"retrying"`              // cells that have a failed run and attempts left
 	Retries        Uint64  `json:"retries"`               // how often the job has been retried
 	Room           int     `json:"room,omitempty"`        // bytes that the results and failure reports may take
+
+	Outvoted []string `json:"outvoted,omitempty" doc:"peer IDs of up to 64 workers whose report of a disputed cell did not count"`
+	Split    bool     `json:"split,omitempty" doc:"groups of workers confirmed their own results and contradicted each other, so the results are a mixture"`
+	Running  []JobRun `json:"running,omitempty" doc:"the runs under way, as their workers last reported them"`
 }
+
+// JobRun is a run of a program that is under way.
+type JobRun struct {
+	Range  Range  `json:"range" doc:"the item's index from 0, or the nonces of the cell"`
+	Line   int    `json:"line,omitempty" doc:"the item's line in the input, from 1; absent in a job with a range"`
+	Item   string `json:"item,omitempty" doc:"up to 256 bytes of that line"`
+	Worker string `json:"worker" doc:"peer ID"`
+}
+
+// maxRunItem is the size of JobRun.Item, which is repeated in every report of progress.
+const maxRunItem = 256
 
 // payloadOf returns the payload of the job that spec defines.
 func payloadOf(spec *JobSpec) ([]byte, error) {
@@ -74,7 +90,17 @@ func execOf(job nonce.Progress) *JobExec {
 	e := &JobExec{
 		Program: p.Name, Verify: p.Verify, Ready: p.Ready, Disputed: p.Disputed, Error: p.Error, ErrorBy: ownerText(p.ErrorBy),
 		ExitStatus: p.ExitStatus, Stderr: p.Stderr, Attempts: p.AttemptLimit(), BackoffSeconds: p.Pause(1).Seconds(),
-		Failed: int(p.FailedCells), Retrying: int(p.Retrying), Retries: Uint64(p.Round), Room: p.Room,
+		Failed: int(p.FailedCells), Retrying: int(p.Retrying), Retries: Uint64(p.Round), Room: p.Room, Split: p.Split,
+	}
+	for _, w := range job.Outvoted {
+		e.Outvoted = append(e.Outvoted, ownerText(w))
+	}
+	for _, o := range job.Running {
+		run := JobRun{Range: rangeOf(o.Range), Item: input.Clip(o.Item, maxRunItem), Worker: ownerText(o.Worker)}
+		if p.HasList() {
+			run.Line = int(o.Range.End)
+		}
+		e.Running = append(e.Running, run)
 	}
 	if p.HasList() {
 		e.Items = int(job.Cells)

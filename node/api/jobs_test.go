@@ -24,6 +24,7 @@ func genesisJob() JobSpec {
 }
 
 func TestJobFromSubmissionToItsResult(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	j, err := s.client.SubmitJob(t.Context(), genesisJob())
 	require.NoError(t, err)
@@ -66,6 +67,7 @@ func TestJobFromSubmissionToItsResult(t *testing.T) {
 }
 
 func TestSubmitRespondsWithJobLocation(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
@@ -76,6 +78,7 @@ func TestSubmitRespondsWithJobLocation(t *testing.T) {
 }
 
 func TestRequestsWithOneIdempotencyKeyCreateOneJob(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
@@ -101,6 +104,7 @@ func TestRequestsWithOneIdempotencyKeyCreateOneJob(t *testing.T) {
 }
 
 func TestOldIdempotencyKeysAreForgotten(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
@@ -117,6 +121,7 @@ func TestOldIdempotencyKeysAreForgotten(t *testing.T) {
 }
 
 func TestJobIsFoundByIDNameOrPrefix(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	spec := genesisJob()
 	spec.Name = "alone"
@@ -142,6 +147,7 @@ func TestJobIsFoundByIDNameOrPrefix(t *testing.T) {
 }
 
 func TestEveryViewOfAJobHasTheRateOfAllWorkersAndTheTimeLeft(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	j, err := s.client.SubmitJob(t.Context(), genesisJob())
 	require.NoError(t, err)
@@ -163,6 +169,7 @@ func TestEveryViewOfAJobHasTheRateOfAllWorkersAndTheTimeLeft(t *testing.T) {
 }
 
 func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	j, err := s.client.SubmitJob(t.Context(), genesisJob())
 	require.NoError(t, err)
@@ -182,6 +189,7 @@ func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
 }
 
 func TestInvalidJobErrorNamesTheFault(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	with := func(change func(*JobSpec)) JobSpec {
 		spec := genesisJob()
@@ -227,6 +235,7 @@ func TestInvalidJobErrorNamesTheFault(t *testing.T) {
 }
 
 func TestLargestRangeKeepsFullPrecision(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	spec := genesisJob()
 	spec.Range = Range{1<<53 + 1, 1<<64 - 1}

@@ -12,6 +12,7 @@ import (
 )
 
 func TestKeysOfLayersAreHiddenAndReadOnly(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	ctx, key := t.Context(), gossipstate.LayerPrefix+"test"
 	topic, err := n.Replica().Topic("")

@@ -62,6 +62,7 @@ func TestLightClientFindsTheNodeAsTheCommandDoes(t *testing.T) {
 }
 
 func TestLightClientFailsWithoutANode(t *testing.T) {
+	t.Parallel()
 	c, err := client.NewClient(client.Config{Home: t.TempDir()})
 	require.NoError(t, err)
 	_, err = c.Get(t.Context(), "a")

@@ -29,6 +29,7 @@ func lightClient(t *testing.T) (c *client.Client, addr string) {
 }
 
 func TestLightClientKeys(t *testing.T) {
+	t.Parallel()
 	c, _ := lightClient(t)
 	ctx, absent := t.Context(), client.WriteOptions{IfVersion: new(uint64), TTL: time.Hour, Wait: "all"}
 	for _, key := range []string{"a/b", "a//../%s?é"} {
@@ -52,6 +53,7 @@ func TestLightClientKeys(t *testing.T) {
 }
 
 func TestLightClientBatchAndList(t *testing.T) {
+	t.Parallel()
 	c, _ := lightClient(t)
 	apply := func(b client.Batch) error { return c.Apply(t.Context(), b, client.WriteOptions{}) }
 	values := map[string][]byte{"other": nil}
@@ -93,6 +95,7 @@ func TestLightClientTokenFileAndTopicApply(t *testing.T) {
 }
 
 func TestLightClientServices(t *testing.T) {
+	t.Parallel()
 	c, _ := lightClient(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -119,6 +122,7 @@ func TestLightClientServices(t *testing.T) {
 }
 
 func TestLightClientWatchBeginsWithTheKeys(t *testing.T) {
+	t.Parallel()
 	c, _ := lightClient(t)
 	_, err := c.Set(t.Context(), "app/color", []byte("teal"), client.WriteOptions{})
 	require.NoError(t, err)
@@ -129,6 +133,7 @@ func TestLightClientWatchBeginsWithTheKeys(t *testing.T) {
 
 // A key of another owner replaces a shared key, but not an owned one.
 func TestStateWatchKnowsWhichKeysAreInternal(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"color", "work", "workers", "work/job", "~/mine", "~/.p2pnode/service/web"} {
 		for _, prefix := range []string{"", "work/"} {
 			watch := apiclient.NewStateWatch("main", apiclient.StateOptions{Prefix: prefix, UserKeys: true}, false)
@@ -139,6 +144,7 @@ func TestStateWatchKnowsWhichKeysAreInternal(t *testing.T) {
 }
 
 func TestStateWatchKnowsWhichKeysAreShared(t *testing.T) {
+	t.Parallel()
 	for _, topic := range []string{"", "main", gossipstate.Members} {
 		for _, key := range []string{"a", "~a", "work", gossipstate.OwnedPrefix + "a", gossipstate.WorkPrefix + "a"} {
 			w := apiclient.NewStateWatch(topic, apiclient.StateOptions{}, true)

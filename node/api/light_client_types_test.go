@@ -14,6 +14,7 @@ import (
 
 // The server rejects unknown fields, so the tests with a node cover the unexported types of requests.
 func TestLightClientTypesAgreeWithThoseOfTheAPI(t *testing.T) {
+	t.Parallel()
 	for _, pair := range [][2]any{
 		{client.Entry{}, Written{}},
 		{client.Change{}, Change{}},

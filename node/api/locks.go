@@ -13,8 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/consensus"
 )
 
-// EventLock is the event of GET /v1/watch/locks.
-const EventLock = "lock"
+// eventLock is the event of GET /v1/watch/locks.
+const eventLock = "lock"
 
 // Lock describes a lock and its holder. If the lock is free, only Name is set.
 type Lock struct {

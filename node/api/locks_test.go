@@ -34,6 +34,7 @@ func onlyVoter(t *testing.T) (*node.Node, *Client) {
 }
 
 func TestLockRoutes(t *testing.T) {
+	t.Parallel()
 	n, client := onlyVoter(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -79,6 +80,7 @@ func TestLockRoutes(t *testing.T) {
 }
 
 func TestTotalOrderRoutes(t *testing.T) {
+	t.Parallel()
 	_, client := onlyVoter(t)
 	ctx, log := t.Context(), client.WithTotalOrder()
 	code := func(_ any, err error) string { return codeOf(t, err) }
@@ -114,6 +116,7 @@ func TestTotalOrderRoutes(t *testing.T) {
 }
 
 func TestLocksAndTotalOrderNeedVoters(t *testing.T) {
+	t.Parallel()
 	_, client, _ := realNode(t)
 	ctx, log := t.Context(), client.WithTotalOrder()
 	code := func(_ any, err error) string { return codeOf(t, err) }

@@ -12,6 +12,7 @@ import (
 
 // Reading from the zero cursor reports no gap, so a stored consumer must not keep it.
 func TestAReplayingLogConsumerHasAFixedStart(t *testing.T) {
+	t.Parallel()
 	n, _ := onlyVoter(t)
 	start, err := n.Consensus().Head(t.Context())
 	require.NoError(t, err)

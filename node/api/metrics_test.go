@@ -13,6 +13,7 @@ import (
 )
 
 func TestMetricsShowProblems(t *testing.T) {
+	t.Parallel()
 	cfg := node.DefaultConfig(node.ProfileLocal)
 	cfg.DataDir, cfg.Network.Private, cfg.State.MaxMemory = t.TempDir(), true, 4
 	n, client, start := serveReal(t, cfg)

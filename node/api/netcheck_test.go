@@ -20,6 +20,7 @@ func (f *fakeLinks) Netcheck(_ context.Context, about peer.ID) (node.Netcheck, e
 }
 
 func TestLastNetcheckReturnsTheMostRecentResult(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	_, err := s.client.LastNetcheck(t.Context())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))

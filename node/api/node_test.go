@@ -47,7 +47,7 @@ func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 
 		ClockOffset: new(-1500 * time.Millisecond),
 		Counters:    []node.Metric{{Name: "p2pnode_x_total", Kind: node.Counter, Labels: map[string]string{"result": "ok"}, Value: 3}},
-		Problems:    []node.Problem{{Level: "warn", Code: node.CodeMemberSuspected, Detail: "d", Hint: "h"}},
+		Problems:    []node.Problem{{Level: "warn", Code: "member-suspected", Detail: "d", Hint: "h"}},
 	})
 	s := serve(t, n)
 	a := s.raw("GET", "/v1/status", "")
@@ -71,7 +71,7 @@ func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 	require.Equal(t, StatusGossip{MeshPeers: 6, Topics: 2}, st.Gossip)
 	require.Equal(t, "name not found", st.Bootstrap.Failures["/dns4/b1"])
 	require.Equal(t, Metric{Name: "p2pnode_x_total", Kind: "counter", Labels: map[string]string{"result": "ok"}, Value: 3}, st.Counters[0])
-	require.Equal(t, node.CodeMemberSuspected, st.Problems[0].Code)
+	require.Equal(t, "member-suspected", st.Problems[0].Code)
 	require.Equal(t, 7, st.Peers)
 
 	n.mu.Lock()
@@ -110,9 +110,12 @@ func TestPeersAreListedByID(t *testing.T) {
 	n.peers = []node.Peer{
 		{ID: testPeer(3), Direction: "in", Transport: "tcp", Relayed: true},
 		{
-			ID: testPeer(2), Name: "n2", Direction: "out", Transport: "quic-v1", RTT: 11 * time.Millisecond, Mesh: []string{"main"},
+			ID: testPeer(2), Name: "n2", Direction: "out", Transport: "quic-v1", Mesh: []string{"main"},
 			Addr: multiaddr.StringCast("/ip4/127.0.0.1/udp/4747/quic-v1"), Since: time.Unix(1_795_000_000, 0),
 		},
+	}
+	n.answers = func(_ context.Context, id peer.ID) time.Duration {
+		return map[peer.ID]time.Duration{testPeer(2): 11 * time.Millisecond}[id]
 	}
 	s := serve(t, n)
 	peers, err := s.client.Peers(t.Context())
@@ -140,7 +143,7 @@ func TestMembersAreFilteredByStatusAndTag(t *testing.T) {
 	n.members[0].Generation = 1_795_000_000<<16 | 77
 	n.info.MaxClockSkew = time.Minute
 	n.reach = map[peer.ID]node.Reach{testPeer(1): {
-		Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")}, Status: node.ReachPublic, Protocol: 1,
+		Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")}, Status: "public", Protocol: 1,
 	}}
 	s := serve(t, n)
 	for name, c := range map[string]struct {
@@ -339,7 +342,8 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/v1/mining":            {"get", "put"},
 		"/v1/jobs/{id}/results": {"get"}, "/v1/jobs/{id}/retry": {"post"},
 		"/v1/workers": {"get"}, "/v1/jobs/{id}/pause": {"post"}, "/v1/jobs/{id}/refuse": {"post"}, "/v1/jobs/{id}/resume": {"post"},
-		"/v1/rings": {"get"}, "/v1/rings/{name}": {"get"}, "/v1/rings/{name}/keys/{key}": {"get"}, "/v1/rings/{name}/self": {"put", "delete"},
+		"/v1/jobs/{id}/drain": {"post"},
+		"/v1/rings":           {"get"}, "/v1/rings/{name}": {"get"}, "/v1/rings/{name}/keys/{key}": {"get"}, "/v1/rings/{name}/self": {"put", "delete"},
 		"/v1/rings/{name}/ready": {"post"}, "/v1/watch/rings/{name}": {"get"},
 		"/v1/aggregates": {"get"}, "/v1/aggregates/{name}": {"get", "put", "delete"}, "/v1/watch/aggregates/{name}": {"get"},
 		"/v1/services": {"get"}, "/v1/services/{name}": {"get"}, "/v1/watch/services": {"get"},

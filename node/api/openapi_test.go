@@ -31,6 +31,7 @@ func wrongShape(e *jsonschema.ValidationError) bool {
 }
 
 func TestOpenAPIMatchesTheEncodingOfEveryResponseType(t *testing.T) {
+	t.Parallel()
 	c := apiContract()
 	schemas := whitebox.ResponseSchemas(c.root)
 	require.Contains(t, schemas, "#/components/schemas/Written")
@@ -59,6 +60,7 @@ func TestOpenAPIMatchesTheEncodingOfEveryResponseType(t *testing.T) {
 }
 
 func TestOpenAPIAndServerRejectUnknownRequestFields(t *testing.T) {
+	t.Parallel()
 	const body = `{"do":"grant","peer":"n2","typo":true}`
 	require.ErrorContains(t, apiContract().validate([]byte(body), "paths", "/v1/access", "post", "requestBody", "content", "application/json", "schema"), "typo")
 	s := serve(t, newFakeNode())
@@ -67,12 +69,14 @@ func TestOpenAPIAndServerRejectUnknownRequestFields(t *testing.T) {
 }
 
 func TestOpenAPIDeclaresTheBearerToken(t *testing.T) {
+	t.Parallel()
 	root := apiContract().root
 	require.Equal(t, "bearer", objectAt(root, "components", "securitySchemes", "token")["scheme"])
 	require.Equal(t, []any{jsonObject{"token": []any{}}, jsonObject{}}, root["security"])
 }
 
 func TestOpenAPICheckRejectsUndocumentedResponses(t *testing.T) {
+	t.Parallel()
 	c := apiContract()
 	require.ErrorContains(t, c.check("GET /livez", http.StatusCreated, "application/json", nil), "status 201")
 	require.ErrorContains(t, c.check("GET /livez", http.StatusOK, "text/html", nil), "text/html")

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"testing"
@@ -21,6 +22,7 @@ type fakeLinks struct {
 	refuses  error       // returned by every Connect
 	pongs    []node.Pong // replies to successive pings; further pings get none
 	connects func(id peer.ID)
+	answers  func(context.Context, peer.ID) time.Duration // if set, the round trip of every ping
 }
 
 func (f *fakeLinks) Connect(_ context.Context, info peer.AddrInfo) error {
@@ -33,7 +35,10 @@ func (f *fakeLinks) Connect(_ context.Context, info peer.AddrInfo) error {
 
 func (f *fakeLinks) Disconnect(id peer.ID) (bool, error) { return id == testPeer(2), nil }
 
-func (f *fakeLinks) Ping(context.Context, peer.ID) (node.Pong, error) {
+func (f *fakeLinks) Ping(ctx context.Context, id peer.ID) (node.Pong, error) {
+	if f.answers != nil {
+		return node.Pong{RTT: f.answers(ctx, id)}, nil
+	}
 	if len(f.pongs) == 0 {
 		return node.Pong{}, errors.New("stream reset")
 	}
@@ -52,6 +57,7 @@ func linked() *fakeNode {
 }
 
 func TestConnectTakesAnAddressOrAMember(t *testing.T) {
+	t.Parallel()
 	n := linked()
 	s := serve(t, n)
 	p, err := s.client.Connect(t.Context(), "/ip4/203.0.113.7/tcp/4747/p2p/"+testPeer(7).String())
@@ -64,8 +70,8 @@ func TestConnectTakesAnAddressOrAMember(t *testing.T) {
 	}, n.dialled)
 
 	for addr, code := range map[string]string{
-		"/ip4/203.0.113.7/tcp/4747": node.CodeMissingPeerID,
-		"/ip4/203.0.113.7":          node.CodeUnusableMultiaddr,
+		"/ip4/203.0.113.7/tcp/4747": "missing-peer-id",
+		"/ip4/203.0.113.7":          "unusable-multiaddr",
 		"nobody":                    node.CodeUnknownMember,
 		"n1":                        node.CodeBadPeerID, // the node itself
 	} {
@@ -76,6 +82,7 @@ func TestConnectTakesAnAddressOrAMember(t *testing.T) {
 }
 
 func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
+	t.Parallel()
 	n := linked()
 	refused := node.NewError(node.CodePeerUnreachable, nil, "X can't be reached", "")
 	refused.Lines = []string{"/ip4/203.0.113.7/tcp/4747: connection refused", "/ip4/203.0.113.7/udp/4747/quic-v1: no answer in 5 s"}
@@ -93,6 +100,7 @@ func TestConnectExplainsTheFailureOfEachAddress(t *testing.T) {
 }
 
 func TestDisconnectReturnsThePeerID(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	n.peers = []node.Peer{{ID: testPeer(9)}} // connected, but not a member
 	s := serve(t, n)
@@ -106,6 +114,7 @@ func TestDisconnectReturnsThePeerID(t *testing.T) {
 }
 
 func TestPingReportsThePathOfEachReply(t *testing.T) {
+	t.Parallel()
 	n := linked()
 	relay := multiaddr.StringCast("/ip4/198.51.100.1/tcp/4747/p2p/" + testPeer(8).String() + "/p2p-circuit")
 	direct := multiaddr.StringCast("/ip4/203.0.113.7/udp/4747/quic-v1")
@@ -125,4 +134,23 @@ func TestPingReportsThePathOfEachReply(t *testing.T) {
 		{ID: id, Name: "n2", Number: 2, Path: "direct", Transport: "quic-v1", Addr: direct.String(), Seconds: 0.011},
 		{ID: id, Name: "n2", Number: 3, Error: "stream reset"},
 	}, pongs)
+}
+
+func TestPeersSayHowTheTreesUseEachConnection(t *testing.T) {
+	t.Parallel()
+	n := newFakeNode()
+	n.peers = []node.Peer{{ID: testPeer(2)}, {ID: testPeer(3), Shortcut: true}, {ID: testPeer(4), Avoided: true}}
+	s, err := New(n, tokenConfig(t))
+	require.NoError(t, err)
+	token := createOn(t, s, `{"name":"app","scope":"read"}`)
+
+	var page Page[map[string]any]
+	require.NoError(t, json.Unmarshal([]byte(callWithToken(t.Context(), handlerOf(s), token, "GET /v1/peers?no_ping=true", "").body), &page))
+	got := map[any][2]any{}
+	for _, p := range page.Items {
+		got[p["id"]] = [2]any{p["shortcut"], p["avoided"]}
+	}
+	require.Equal(t, map[any][2]any{
+		testPeer(2).String(): {false, false}, testPeer(3).String(): {true, false}, testPeer(4).String(): {false, true},
+	}, got)
 }

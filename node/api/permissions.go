@@ -97,7 +97,7 @@ var permissions = byRoute(map[permission][]string{
 		"POST /v1/access", "POST /v1/access/remove", "POST /v1/access/invites", "DELETE /v1/access/invites/{id}",
 		"GET /v1/config", "GET /v1/tokens", "POST /v1/tokens", "DELETE /v1/tokens/{name}",
 		"POST /v1/peers", "DELETE /v1/peers/{id}", "PUT /v1/topics/{topic}", "DELETE /v1/topics/{topic}",
-		"POST /v1/jobs/{id}/pause", "POST /v1/jobs/{id}/refuse", "POST /v1/jobs/{id}/resume",
+		"POST /v1/jobs/{id}/pause", "POST /v1/jobs/{id}/drain", "POST /v1/jobs/{id}/refuse", "POST /v1/jobs/{id}/resume",
 		"PUT /v1/consensus/voters/{peer}", "DELETE /v1/consensus/voters/{peer}",
 		"POST /v1/consensus/reset", "POST /v1/consensus/recover", "POST /v1/locks/{name}/break",
 	},

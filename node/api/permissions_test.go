@@ -60,6 +60,7 @@ func serverWithPrefixToken(t *testing.T) (*Server, string) {
 }
 
 func TestEveryRouteEnforcesTokens(t *testing.T) {
+	t.Parallel()
 	s, limited := serverWithPrefixToken(t)
 	withoutData := []string{"/livez", "/readyz", "/openapi.json", "/v1/version", "/v1/node"}
 	parameter := regexp.MustCompile(`\{\w+\}`)
@@ -97,6 +98,7 @@ func TestEveryRouteEnforcesTokens(t *testing.T) {
 }
 
 func TestPrefixTokenReachesOnlyItsKeys(t *testing.T) {
+	t.Parallel()
 	s, limited := serverWithPrefixToken(t)
 	check := func(allowed bool, request, body string) {
 		a := callWithToken(t.Context(), handlerOf(s), limited, request, body)
@@ -126,6 +128,7 @@ func TestPrefixTokenReachesOnlyItsKeys(t *testing.T) {
 }
 
 func TestRevokingATokenEndsItsStreams(t *testing.T) {
+	t.Parallel()
 	cfg := tokenConfig(t)
 	s := run(t, cfg)
 	client, err := NewClient(s.Addr())
@@ -153,6 +156,7 @@ func TestRevokingATokenEndsItsStreams(t *testing.T) {
 }
 
 func TestTokenFileChangesTakeEffect(t *testing.T) {
+	t.Parallel()
 	cfg := tokenConfig(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, _, _ := runInMemory(t, cfg)
@@ -172,6 +176,7 @@ func TestTokenFileChangesTakeEffect(t *testing.T) {
 }
 
 func TestDamagedTokenStoreIsRefused(t *testing.T) {
+	t.Parallel()
 	cfg := tokenConfig(t)
 	for _, text := range []string{"", "[{", `[{"name":"a","scope":"root"}]`} {
 		cfg.TokenStore = write(t, "tokens.json", text)
@@ -180,6 +185,7 @@ func TestDamagedTokenStoreIsRefused(t *testing.T) {
 }
 
 func TestReloadReplacesTheCertificate(t *testing.T) {
+	t.Parallel()
 	cfg := config(t, "https://127.0.0.1:0")
 	cfg.CertFile, cfg.KeyFile, _ = certificate(t, "old.example")
 	s := run(t, cfg)
@@ -202,6 +208,7 @@ func TestReloadReplacesTheCertificate(t *testing.T) {
 }
 
 func TestGroupSocketHasItsScope(t *testing.T) {
+	t.Parallel()
 	for name, want := range map[string][3]int{"none": {401, 401, 401}, "read": {200, 403, 403}, "write": {200, 200, 403}} {
 		cfg := tokenConfig(t)
 		cfg.GroupSocket, cfg.GroupScope = filepath.Join(t.TempDir(), "app.sock"), name

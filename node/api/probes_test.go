@@ -70,6 +70,7 @@ func runInMemory(t *testing.T, cfg Config) (s *Server, api, probes pipes) {
 }
 
 func TestIdleProbeConnectionsAreBoundedAndBlockNoNewClient(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, _, open := runInMemory(t, config(t, "unix:none"))
 		began := time.Now()
@@ -99,6 +100,7 @@ func TestIdleProbeConnectionsAreBoundedAndBlockNoNewClient(t *testing.T) {
 }
 
 func TestUnauthenticatedConnectionsAreBounded(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		_, api, _ := runInMemory(t, config(t, "tcp://127.0.0.1:0"))
 		known := api.connect()
@@ -126,6 +128,7 @@ type slowNode struct {
 func (n slowNode) Metrics() []node.Metric { <-n.counted; return nil }
 
 func TestConcurrentUnauthenticatedScrapesAreBounded(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := slowNode{newFakeNode(), make(chan struct{})}
 		server, err := New(n, config(t, "unix:none"))

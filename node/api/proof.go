@@ -12,8 +12,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ProofSchema is the schema name of a Proof. Any change of format gets a new name, because verifiers reject unknown fields.
-const ProofSchema = "p2pnode.proof/v1"
+// proofSchema is the schema name of a Proof. Any change of format gets a new name, because verifiers reject unknown fields.
+const proofSchema = "p2pnode.proof/v1"
 
 // MaxProof is the maximum size of a Proof as JSON, in bytes. The largest proof that a node creates is 245 KiB: a 64 KiB value
 // both as base64 and as text (up to two bytes per byte), and a path of 256 steps.
@@ -29,7 +29,7 @@ const maxProofSteps = 256
 // The fields have the names and encodings of gossipstate.Entry, because that is what is signed. Thus Clock corresponds to
 // Value.Version, and Version to Value.OwnerVersion.
 type Proof struct {
-	Schema      string      `json:"schema"` // ProofSchema
+	Schema      string      `json:"schema"` // proofSchema
 	Network     string      `json:"network"`
 	Topic       string      `json:"topic"`
 	Owner       string      `json:"owner"` // peer id
@@ -64,7 +64,7 @@ func proofOf(network, topic string, p gossipstate.Proof) (Proof, error) {
 	}
 	e := p.Entry
 	out := Proof{
-		Schema: ProofSchema, Network: network, Topic: topic, Owner: text(replica.PeerOf(digest.Owner)), Key: e.Key,
+		Schema: proofSchema, Network: network, Topic: topic, Owner: text(replica.PeerOf(digest.Owner)), Key: e.Key,
 		Version: Uint64(e.Version), Clock: Uint64(e.Clock), Deleted: e.Tombstone, ContentType: e.ContentType,
 		Written: Uint64(e.Written), Expires: Uint64(e.Expires), Ext: append([]byte{}, e.Ext...),
 		Digest: p.Signed.Digest, Signature: p.Signed.Signature,
@@ -83,8 +83,8 @@ func proofOf(network, topic string, p gossipstate.Proof) (Proof, error) {
 // Verify to check the signature.
 func (p *Proof) Open() (gossipstate.Proof, wire.Domain, error) {
 	domain := wire.Domain{Network: p.Network, Topic: p.Topic}
-	if p.Schema != ProofSchema {
-		return gossipstate.Proof{}, wire.Domain{}, fmt.Errorf("schema: %q is not %s", clip(p.Schema), ProofSchema)
+	if p.Schema != proofSchema {
+		return gossipstate.Proof{}, wire.Domain{}, fmt.Errorf("schema: %q is not %s", clip(p.Schema), proofSchema)
 	}
 	if err := domain.Validate(); err != nil {
 		return gossipstate.Proof{}, wire.Domain{}, err
@@ -162,13 +162,14 @@ func (p *Proof) Verify() (Verified, error) {
 	case (p.Value == nil) != p.Deleted:
 		return Verified{}, &ProofError{"value", errors.New("must be null when the key is deleted, and only then")}
 	}
+	value := valueOf(replica.Value{
+		Key: p.Key, Owner: owner, Value: p.Value, Clock: proof.Entry.Clock, Version: proof.Entry.Version,
+		ContentType: p.ContentType, Written: unixMilli(p.Written), Expires: unixMilli(p.Expires), Deleted: p.Deleted,
+		Root: digest.Root,
+	})
+	value.ETag = "" // it depends on the author of an adopted entry, which a proof does not establish
 	return Verified{
-		Schema: "p2pnode.verified/v1", Network: domain.Network, Topic: domain.Topic,
-		Value: valueOf(replica.Value{
-			Key: p.Key, Owner: owner, Value: p.Value, Clock: proof.Entry.Clock, Version: proof.Entry.Version,
-			ContentType: p.ContentType, Written: unixMilli(p.Written), Expires: unixMilli(p.Expires), Deleted: p.Deleted,
-			Root: digest.Root,
-		}),
+		Schema: "p2pnode.verified/v1", Network: domain.Network, Topic: domain.Topic, Value: value,
 		Generation: Uint64(digest.Generation), StateVersion: Uint64(digest.Version),
 	}, nil
 }

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // ParseProof parses a Proof from JSON and checks its format as Open does. White space and field order are free, but parsing is
@@ -23,8 +23,8 @@ func ParseProof(document []byte) (Proof, error) {
 	switch {
 	case len(document) > MaxProof:
 		return Proof{}, fmt.Errorf("is larger than %d KiB", MaxProof>>10)
-	case !utf8.Valid(document):
-		return Proof{}, errors.New("is not UTF-8")
+	case !utf8.Valid(document), bytes.IndexByte(document, 0) >= 0:
+		return Proof{}, input.ErrNotText
 	}
 	var p Proof
 	err := readObject(document, map[string]any{
@@ -44,6 +44,9 @@ func ParseProof(document []byte) (Proof, error) {
 
 // nullBytes is a byte field whose JSON value may be null.
 type nullBytes []byte
+
+// emptied is a list whose strings an objectText has cut out.
+type emptied struct{}
 
 // readObject decodes a JSON object. fields maps each field name to a pointer that receives its value.
 func readObject(text []byte, fields map[string]any) error {
@@ -101,7 +104,7 @@ func broken(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("ends too early")
 	}
-	return fmt.Errorf("is not JSON: %w", err)
+	return errors.New("is not JSON: " + input.JSONMistake(err))
 }
 
 // readField decodes one value into the pointer field. It accepts only the canonical encoding of the field's type.
@@ -121,8 +124,11 @@ func readField(raw json.RawMessage, field any) error {
 		return nil
 	case *[]ProofStep:
 		return readSteps(raw, field)
-	case *parts:
-		return readParts(raw, field)
+	case emptied:
+		if raw[0] != '[' || len(bytes.TrimSpace(raw[1:len(raw)-1])) > 0 {
+			return errors.New("must be a list of strings")
+		}
+		return nil
 	case *nullBytes:
 		if string(raw) == "null" {
 			return nil
@@ -183,30 +189,6 @@ func readSteps(raw json.RawMessage, steps *[]ProofStep) error {
 			return fmt.Errorf("step %d: %w", len(*steps), err)
 		}
 		*steps = append(*steps, step)
-	}
-	return nil
-}
-
-// readParts decodes a list of byte strings, up to the maximum number of parts in a snapshot.
-func readParts(raw json.RawMessage, all *parts) error {
-	in := json.NewDecoder(bytes.NewReader(raw))
-	if begin, err := in.Token(); err != nil || begin != json.Delim('[') {
-		return errors.New("must be a list")
-	}
-	*all = parts{}
-	for in.More() {
-		if len(*all) == replica.MaxLargeParts {
-			return fmt.Errorf("has more than %d parts", replica.MaxLargeParts)
-		}
-		var element json.RawMessage
-		if err := in.Decode(&element); err != nil {
-			return broken(err)
-		}
-		var b []byte
-		if err := readString(element, &b); err != nil {
-			return fmt.Errorf("part %d: %w", len(*all)+1, err)
-		}
-		*all = append(*all, b)
 	}
 	return nil
 }

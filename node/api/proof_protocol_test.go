@@ -14,6 +14,7 @@ import (
 
 // The example proof in PROTOCOL.md must verify, have the documented fields, and match what a node would write.
 func TestExampleProofInProtocolVerifies(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../gossipstate/PROTOCOL.md")
 	require.NoError(t, err)
 	shown := regexp.MustCompile("(?s)```json\n(\\{\n  \"schema\": \"p2pnode.proof/v1\".*?)```").FindSubmatch(page)

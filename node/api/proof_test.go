@@ -67,6 +67,7 @@ func golden(t testing.TB) []byte {
 }
 
 func TestProofMatchesGoldenFile(t *testing.T) {
+	t.Parallel()
 	s := proving(t)
 	a := s.raw("GET", "/v1/proof/app/color", "")
 	require.Equal(t, http.StatusOK, a.status, a.body)
@@ -90,6 +91,7 @@ func TestProofMatchesGoldenFile(t *testing.T) {
 }
 
 func TestBinaryEmptyAndDeletedEntriesCanBeProved(t *testing.T) {
+	t.Parallel()
 	s := proving(t)
 	for key, check := range map[string]func(Verified){
 		"bytes": func(v Verified) { require.Equal(t, []byte{0xff, 0}, v.Value.Value); require.Nil(t, v.Text) },
@@ -114,6 +116,7 @@ func TestBinaryEmptyAndDeletedEntriesCanBeProved(t *testing.T) {
 }
 
 func TestProofOfMissingKeyIsNotFound(t *testing.T) {
+	t.Parallel()
 	s := proving(t)
 	_, err := s.client.Prove(t.Context(), "none", "")
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
@@ -132,6 +135,7 @@ func TestProofOfMissingKeyIsNotFound(t *testing.T) {
 }
 
 func TestKeysWithSpecialCharactersCanBeProved(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	for _, key := range []string{"a//b", "/a", "a/", ".", "../x", "a/./b", "a b", "a?b=c#d", "a%2Fb", "ключ", "a+b&c", "\x00\x01"} {
@@ -155,6 +159,7 @@ func document(t testing.TB, p Proof) []byte {
 }
 
 func TestChangedProofDoesNotVerify(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	s.node.main().signed, _ = signedBy(t, 8, someKeys()...)
 	other, err := s.client.Prove(t.Context(), "app/color", "")
@@ -212,6 +217,7 @@ func TestChangedProofDoesNotVerify(t *testing.T) {
 }
 
 func TestProofValueIsNullOnlyForDeletedKeys(t *testing.T) {
+	t.Parallel()
 	s := proving(t)
 	for key, value := range map[string][]byte{"empty": nil, "gone": {}} {
 		p, err := s.client.Prove(t.Context(), key, "")
@@ -223,6 +229,7 @@ func TestProofValueIsNullOnlyForDeletedKeys(t *testing.T) {
 }
 
 func TestMalformedProofIsRejected(t *testing.T) {
+	t.Parallel()
 	text := strings.TrimSpace(string(golden(t)))
 	for name, c := range map[string]struct{ old, new, want string }{
 		"nothing":               {text, "", "is not a JSON object"},
@@ -230,7 +237,7 @@ func TestMalformedProofIsRejected(t *testing.T) {
 		"null":                  {text, "null", "is not a JSON object"},
 		"no JSON":               {text, "p2pnode", "is not a JSON object"},
 		"an empty object":       {text, "{}", "clock: is missing"},
-		"not UTF-8":             {`"key":"app/color"`, "\"key\":\"\xff\"", "is not UTF-8"},
+		"not UTF-8":             {`"key":"app/color"`, "\"key\":\"\xff\"", "save the file as UTF-8"},
 		"more behind it":        {text, text + "\n{}", "is followed by extra data"},
 		"a comma too many":      {`"path":[`, `"path":[,`, "is not JSON: invalid character"},
 		"a comma at the end":    {`"}]}`, `"}],}`, "is not JSON: invalid character"},
@@ -290,6 +297,7 @@ func TestMalformedProofIsRejected(t *testing.T) {
 }
 
 func TestReformattedProofIsAccepted(t *testing.T) {
+	t.Parallel()
 	var fields map[string]any
 	require.NoError(t, json.Unmarshal(golden(t), &fields))
 	delete(fields, "text")
@@ -303,9 +311,10 @@ func TestReformattedProofIsAccepted(t *testing.T) {
 }
 
 func TestLargestProofIsWithinTheLimit(t *testing.T) {
+	t.Parallel()
 	quotes := strings.Repeat(`"`, wire.MaxValue)
 	p := Proof{
-		Schema: ProofSchema, Network: strings.Repeat("n", wire.MaxName), Topic: strings.Repeat("t", wire.MaxName),
+		Schema: "p2pnode.proof/v1", Network: strings.Repeat("n", wire.MaxName), Topic: strings.Repeat("t", wire.MaxName),
 		Owner: testPeer(1).String(), Key: strings.Repeat("\x00", wire.MaxKey), Value: []byte(quotes), Text: &quotes,
 		Version: math.MaxUint64, Clock: math.MaxUint64, ContentType: strings.Repeat("\x00", wire.MaxMeta),
 		Written: math.MaxUint64, Expires: math.MaxUint64, Ext: []byte{},

@@ -15,6 +15,7 @@ import (
 )
 
 func TestQueryRoute(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	_, err := n.Queries().Respond("echo", func(_ context.Context, r query.Request) ([]byte, error) { return r.Payload, nil })
 	require.NoError(t, err)

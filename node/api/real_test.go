@@ -55,6 +55,7 @@ func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, sta
 
 // The node is the first of its network.
 func TestRealNodeWorksThroughItsAPI(t *testing.T) {
+	t.Parallel()
 	n, client, cfg := realNode(t)
 	ask, done := context.WithTimeout(t.Context(), time.Minute)
 	defer done()
@@ -71,7 +72,8 @@ func TestRealNodeWorksThroughItsAPI(t *testing.T) {
 	require.NoError(t, err)
 	proven, err := proof.Verify()
 	require.NoError(t, err)
-	require.Equal(t, w.Value, proven.Value)
+	v.ETag = "" // a proof does not establish it
+	require.Equal(t, v, proven.Value)
 	require.Equal(t, "testnet-api", proven.Network)
 	_, err = client.Set(ask, "app/color", nil, WriteOptions{IfVersion: new(uint64)})
 	require.Equal(t, node.CodeVersionConflict, codeOf(t, err))

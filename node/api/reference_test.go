@@ -44,6 +44,7 @@ type referenceSchema struct {
 }
 
 func TestReferencePages(t *testing.T) {
+	t.Parallel()
 	s, secret := serverWithPrefixToken(t)
 	var doc struct {
 		Paths      map[string]map[string]referenceOperation

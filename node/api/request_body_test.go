@@ -81,6 +81,7 @@ func TestBadRequestIsCheapOnEveryRoute(t *testing.T) {
 }
 
 func TestBodyFaultsAreLocated(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for body, want := range map[string]string{
 		`{"set":[{"key":"a","value":""},{"key":"b"}]}`: "body.set[1]: expected required property value",
@@ -99,6 +100,7 @@ func TestBodyFaultsAreLocated(t *testing.T) {
 
 // A bodyCheck knows only some of the keywords that apply to arrays and objects.
 func TestRequestSchemasUseOnlyCheckedKeywords(t *testing.T) {
+	t.Parallel()
 	root := apiContract().root
 	var visit func(schema jsonObject)
 	visit = func(schema jsonObject) {

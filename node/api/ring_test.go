@@ -12,6 +12,7 @@ import (
 )
 
 func TestRingRoutes(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	ctx, self := t.Context(), n.Info().ID.String()
 	_, err := client.LookupRing(ctx, "my.cache", "k", 3)
@@ -41,6 +42,7 @@ func TestRingRoutes(t *testing.T) {
 }
 
 func TestARingMemberWithHandoffIsActiveAfterReady(t *testing.T) {
+	t.Parallel()
 	_, client, _ := realNode(t)
 	ctx := t.Context()
 	joined, err := client.JoinRing(ctx, "store", RingOptions{Handoff: true, DownAfterSeconds: new(0.0)})
@@ -66,6 +68,7 @@ func TestARingMemberWithHandoffIsActiveAfterReady(t *testing.T) {
 }
 
 func TestInvalidRingRequestsHaveNoEffect(t *testing.T) {
+	t.Parallel()
 	_, client, _ := realNode(t)
 	ctx := t.Context()
 	for name, o := range map[string]RingOptions{

@@ -16,6 +16,7 @@ import (
 )
 
 func TestWriteReportsTheFullMemberThatRejectsIt(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	topics := []string{"t0", "t1", "t2", "t3", "t4"}
@@ -36,7 +37,7 @@ func TestWriteReportsTheFullMemberThatRejectsIt(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	for client, code := range map[*Client]string{small: node.CodeStateFull, writer: node.CodeStateRefused} {
+	for client, code := range map[*Client]string{small: "state-full", writer: "state-refused"} {
 		require.Eventually(t, func() bool {
 			s, err := client.Status(ctx)
 			return err == nil && s.Memory.UsedBytes > 0 && slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Code == code })
@@ -50,6 +51,7 @@ func TestWriteReportsTheFullMemberThatRejectsIt(t *testing.T) {
 }
 
 func TestFinishedJobsAreRemovedToFreeQuotaForValues(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -31,7 +31,7 @@ func (s *Server) registerAggregates(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, path, "aggregate", "Get the aggregate of a gauge over the live members"), s.aggregate)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/aggregates", "aggregates", "List the aggregates of all gauges"), s.aggregates)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/aggregates/{name}", "aggregate-watch",
-		"Stream the aggregate of a gauge, at most twice per second"), map[string]any{EventAggregate: Aggregate{}}, s.watchAggregate)
+		"Stream the aggregate of a gauge, at most twice per second"), map[string]any{eventAggregate: Aggregate{}}, s.watchAggregate)
 }
 
 func (s *Server) aggregator(topic string) (*live.Aggregator, error) {
@@ -51,7 +51,7 @@ type setGaugeInput struct {
 	Name     string `path:"name"`
 	Estimate bool   `query:"estimate" doc:"average the values by push-sum instead of replicating them"`
 	TTL      string `query:"ttl" maxLength:"16" doc:"time to live, at least 1s, such as 90m; default: no expiry"`
-	Body     GaugeReport
+	Body     gaugeReport
 }
 
 func (s *Server) setGauge(ctx context.Context, in *setGaugeInput) (*output[GaugeChange], error) {
@@ -170,7 +170,7 @@ func (s *Server) watchAggregate(ctx context.Context, in *aggregateInput) (func(h
 	}
 	return func(hc huma.Context) {
 		relay(s, hc, resumeWithState(hc, s.fullTopic(in.Topic), results), func(out *sender, r live.Result) (bool, error) {
-			return false, out.sendLatest(EventAggregate, aggregateOf(r, in.Samples))
+			return false, out.sendLatest(eventAggregate, aggregateOf(r, in.Samples))
 		})
 	}, nil
 }

@@ -33,7 +33,7 @@ func (s *Server) registerCatalog(api huma.API) {
 		})
 	huma.Register(api, operation(api, http.MethodGet, "/v1/services/{name}", "service", "List the instances of one service"), s.listService)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/services", "services-watch",
-		"Stream the list of instances, at most ten times per second"), map[string]any{EventServices: ServiceInstances{}}, s.watchServices)
+		"Stream the list of instances, at most ten times per second"), map[string]any{eventServices: ServiceInstances{}}, s.watchServices)
 }
 
 // ServiceParams are the parameters that select instances. The type is exported only because huma ignores unexported embedded fields.
@@ -104,7 +104,7 @@ func (s *Server) watchServices(ctx context.Context, in *watchServicesInput) (fun
 				return false, nil
 			}
 			last = &next
-			return false, out.sendLatest(EventServices, next)
+			return false, out.sendLatest(eventServices, next)
 		})
 	}, nil
 }

@@ -164,13 +164,16 @@ func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput)
 	if o.Prefix != "" && !o.Adopt {
 		return nil, invalid("query.prefix", o.Prefix, "needs adopt: a plain import applies each owner's state as a whole")
 	}
-	in, err := NewExportReader(body)
+	in, err := openExport(ctx, body)
 	if err != nil {
 		return nil, problem(node.CodeBadExport, err.Error(), "create an export with 'p2pnode state export'")
 	}
 	if network := s.node.Info().Network; in.Head.Network != network {
 		return nil, problem(node.CodeBadExport, fmt.Sprintf("line 1: the export is from network %q, but this node is on %q", clip(in.Head.Network), network),
 			"signatures are valid for one network only: import the file on a node of that network")
+	}
+	if s.full != nil {
+		in.Options.MaxMemory = s.full.Replica().MaxMemory()
 	}
 	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: o.DryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
 	if o.Adopt {

@@ -46,7 +46,7 @@ func (s *Server) registerJobs(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/jobs/{id}", "job-remove", "Remove a finished job that this node submitted"), s.removeJob)
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
-		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
+		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{eventJob: Job{}}, s.watchJob)
 	s.registerWorkers(api)
 	s.registerMining(api)
 	s.registerResults(api)
@@ -254,7 +254,12 @@ func (s *Server) cancelJob(ctx context.Context, in *jobInput) (*output[Job], err
 	if err != nil {
 		return nil, err
 	}
-	if err := work.Cancel(ctx, p.ID); err != nil && !errors.Is(err, worker.ErrOver) { // cancelling a finished job is not an error
+	switch err := work.Cancel(ctx, p.ID); {
+	case errors.Is(err, worker.ErrNoRoom):
+		return nil, problem(node.CodeQuotaExceeded,
+			fmt.Sprintf("the results of job %s do not fit into this node's quota, so other nodes go on with it", clip(in.ID)),
+			"delete keys, and the job stops within a minute; or stop it without its results: p2pnode work rm "+p.ID.String())
+	case err != nil && !errors.Is(err, worker.ErrOver): // cancelling a finished job is not an error
 		return nil, s.failJob(err, in.ID)
 	}
 	if p, err = work.Job(ctx, p.ID); err != nil {
@@ -313,7 +318,7 @@ func (s *Server) watchJob(ctx context.Context, in *jobInput) (func(huma.Context)
 		}
 		relay(s, hc, watch, func(out *sender, p nonce.Progress) (bool, error) {
 			j := jobOf(p, topic)
-			return j.Ended(), out.sendLatest(EventJob, j)
+			return j.Ended(), out.sendLatest(eventJob, j)
 		})
 	}, nil
 }
@@ -361,7 +366,10 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
 		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed), Map: p.Map,
-		Found: list(p.Found, foundOf), Exec: execOf(p),
+		Found: list(p.Found, foundOf), Exec: execOf(p), LeftCells: Uint64(p.LeftCells),
+	}
+	if len(p.Left) > 0 {
+		j.Left = list(p.Left, rangeOf)
 	}
 	if len(p.WaitsFor) > 0 {
 		j.WaitsFor = list(p.WaitsFor, ownerText)

@@ -25,18 +25,20 @@ const maxResultPage = 1 << 20
 const (
 	ResultDone    = "done"
 	ResultFailed  = "failed"
-	ResultPending = "pending" // the item has not run yet, or has attempts left
+	ResultPending = "pending" // the item has not run yet or has attempts left, or an ended job did not reach the range
 )
 
-// JobResult is one item of a job with a list, or one result or failed cell of a job with a range.
+// JobResult is one item of a job with a list, or one result, failed cell or unreached part of a job with a range.
 type JobResult struct {
-	Range  Range  `json:"range" doc:"the item's index from 0, the result's nonce, or the nonces of the failed cell"`
+	Range  Range  `json:"range" doc:"the item's index from 0, the result's nonce, or the nonces of the failed cell or unreached part"`
 	Line   int    `json:"line,omitempty" doc:"the item's line in the input, from 1; absent in a job with a range"`
 	Item   string `json:"item" doc:"the text of that line"`
 	State  string `json:"state" enum:"done,failed,pending"`
 	Output string `json:"output" doc:"what the program printed for the item, or the result's JSON value or hash; empty if that is not UTF-8"`
 	Binary []byte `json:"output_base64,omitempty" doc:"the output, if it is not UTF-8"`
 	Worker string `json:"worker" doc:"peer ID of the worker that reported the output or the error, if any"`
+
+	DurationSeconds float64 `json:"duration_seconds,omitempty" doc:"how long that run took; absent if it is unknown"`
 
 	Error      string `json:"error,omitempty" doc:"why the latest run failed; absent once the item is done"`
 	ExitStatus int    `json:"exit_status,omitempty" doc:"of that run, as a shell reports it; absent if the run failed in another way"`
@@ -49,7 +51,7 @@ func (s *Server) registerResults(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}/results", "job-results",
 		"List the outputs and failures of a job in the order of its input"), s.jobResults)
 	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/retry", "job-retry",
-		"Run the failed cells of a job that this node submitted again"), s.retryJob)
+		"Continue a failed or cancelled job that this node submitted"), s.retryJob)
 }
 
 type resultsInput struct {
@@ -68,7 +70,7 @@ func (s *Server) jobResults(ctx context.Context, in *resultsInput) (*output[Page
 	if err != nil {
 		return nil, err
 	}
-	outputs, err := pool.Outputs(ctx, job.ID, from, in.Limit+1)
+	outputs, err := pool.Outputs(ctx, job.ID, from, in.Limit+2)
 	if errors.Is(err, worker.ErrOutputsGone) {
 		return nil, problem(node.CodeUnknownJob, fmt.Sprintf("job %s was deleted, and this node no longer has its outputs", clip(in.ID)), "submit it again")
 	}
@@ -76,8 +78,9 @@ func (s *Server) jobResults(ctx context.Context, in *resultsInput) (*output[Page
 		return nil, s.failJob(err, in.ID)
 	}
 	page, size, workers := Page[JobResult]{Items: []JobResult{}}, 0, map[nonce.ID]string{}
-	for _, o := range outputs {
-		if len(page.Items) == in.Limit || size >= maxResultPage {
+	for i, o := range outputs {
+		// A result can be the first nonce of an unsearched range, and the cursor cannot point between the two.
+		if full := i >= in.Limit || size >= maxResultPage; full && o.Range.Start != outputs[i-1].Range.Start {
 			next := strconv.FormatUint(o.Range.Start, 10)
 			page.NextCursor = &next
 			break
@@ -96,6 +99,7 @@ func jobResultOf(o nonce.Output, by string, isItem bool) JobResult {
 		Range: rangeOf(o.Range), Item: o.Item, State: o.State.String(), Output: o.Value, Worker: by,
 		Error: o.Failure.Cause, ExitStatus: o.Failure.ExitStatus, Stderr: o.Failure.Stderr,
 		Stdout: strings.ToValidUTF8(o.Failure.Stdout, "\uFFFD"), StdoutCut: o.Failure.StdoutCut,
+		DurationSeconds: o.Took.Seconds(),
 	}
 	if isItem {
 		r.Line = int(o.Range.End)
@@ -121,10 +125,14 @@ func (s *Server) retryJob(ctx context.Context, in *jobInput) (*output[Job], erro
 	case errors.Is(err, worker.ErrRunning):
 		return refuse("is still running", "retry it once it has failed: p2pnode work watch "+job.ID.String())
 	case errors.Is(err, worker.ErrNotSubmitter):
+		step := "each range that this lists with --range"
+		if job.Exec.HasList() {
+			step = "the items that this lists with --input"
+		}
 		return refuse("can be retried only by its submitter, "+ownerText(job.Submitter),
-			"if that node has gone, submit a new job for what this lists: p2pnode work results --failed "+job.ID.String())
+			"if that node has gone, submit "+step+": p2pnode work results --failed "+job.ID.String())
 	case errors.Is(err, worker.ErrNotRetryable):
-		return refuse("cannot be retried, because it was cancelled or runs no program", "submit it again")
+		return refuse("cannot be retried, because it was deleted or is a search that has failed", "submit it again")
 	case err != nil:
 		return nil, s.failJob(err, in.ID)
 	}

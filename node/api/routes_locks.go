@@ -38,7 +38,7 @@ func (s *Server) registerLocks(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, lockPath+"{name}/break", "lock-break", "Refuse the holder's renewals, so that the lock is freed when its TTL ends"),
 		withConsensus(s, breakLock))
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/locks", "lock-watch", "Stream the holders of locks, starting with the present ones"),
-		map[string]any{EventLock: Lock{}, EventGap: Gap{}}, s.watchLocks)
+		map[string]any{eventLock: Lock{}, EventGap: Gap{}}, s.watchLocks)
 }
 
 // withConsensus makes a handler of a function that uses the node's consensus client.
@@ -117,17 +117,22 @@ func openSession(ctx context.Context, c *consensus.Client, in *openSessionInput)
 	return sessionOf(ctx, session), err
 }
 
+// decimalParam is a Uint64 in a path or a query. huma would parse a bare one as a number, and then refuse it for not being a string.
+type decimalParam struct{ Uint64 }
+
+func (p decimalParam) value() uint64 { return uint64(p.Uint64) }
+
 type sessionInput struct {
-	ID uint64 `path:"id"`
+	ID decimalParam `path:"id"`
 }
 
 func renewSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
-	session, err := c.RenewSession(ctx, rightsOf(ctx).realSession(in.ID))
+	session, err := c.RenewSession(ctx, rightsOf(ctx).realSession(in.ID.value()))
 	return sessionOf(ctx, session), err
 }
 
 func closeSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
-	id := rightsOf(ctx).realSession(in.ID)
+	id := rightsOf(ctx).realSession(in.ID.value())
 	return sessionOf(ctx, consensus.Session{ID: id}), c.CloseSession(ctx, id)
 }
 
@@ -163,12 +168,12 @@ func findHolder(ctx context.Context, c *consensus.Client, o consensus.LocksOptio
 }
 
 type acquireInput struct {
-	Name    string `path:"name" doc:"1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
-	Session uint64 `query:"session" required:"true"`
-	Try     bool   `query:"try" doc:"fail with lock-held instead of joining the queue"`
-	Wait    string `query:"wait" maxLength:"32" doc:"delay the response until the lock is granted, for at most this time: up to 5s, and no more than a third of the TTL"`
-	Limit   int    `query:"limit" minimum:"1" maximum:"128" doc:"how many sessions may hold the lock at a time; default: 1"`
-	OncePer string `query:"once_per" maxLength:"32" doc:"fail with too-soon if a request with this parameter got the lock within this time: 1s to 366d"`
+	Name    string       `path:"name" doc:"1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
+	Session decimalParam `query:"session" required:"true"`
+	Try     bool         `query:"try" doc:"fail with lock-held instead of joining the queue"`
+	Wait    string       `query:"wait" maxLength:"32" doc:"delay the response until the lock is granted, for at most this time: up to 5s, and no more than a third of the TTL"`
+	Limit   int          `query:"limit" minimum:"1" maximum:"128" doc:"how many sessions may hold the lock at a time; default: 1"`
+	OncePer string       `query:"once_per" maxLength:"32" doc:"fail with too-soon if a request with this parameter got the lock within this time: 1s to 366d"`
 	RawBody []byte
 }
 
@@ -184,7 +189,7 @@ func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Cl
 	if err != nil {
 		return Claim{}, err
 	}
-	claim, err := c.Acquire(ctx, rightsOf(ctx).realSession(in.Session), in.Name,
+	claim, err := c.Acquire(ctx, rightsOf(ctx).realSession(in.Session.value()), in.Name,
 		consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait, Limit: in.Limit, OncePer: oncePer})
 	if h := claim.Holder; errors.Is(err, consensus.ErrLockHeld) && h.Token != 0 {
 		err = fmt.Errorf("%w: %s is held by %s with token %d", err, h.Name, h.Peer, h.Token)
@@ -193,30 +198,30 @@ func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Cl
 }
 
 type releaseInput struct {
-	Name    string `path:"name"`
-	Session uint64 `query:"session" required:"true"`
+	Name    string       `path:"name"`
+	Session decimalParam `query:"session" required:"true"`
 }
 
 func releaseLock(ctx context.Context, c *consensus.Client, in *releaseInput) (Lock, error) {
 	if err := checkLock(ctx, in.Name); err != nil {
 		return Lock{}, err
 	}
-	if err := c.Release(ctx, rightsOf(ctx).realSession(in.Session), in.Name); err != nil {
+	if err := c.Release(ctx, rightsOf(ctx).realSession(in.Session.value()), in.Name); err != nil {
 		return Lock{}, err
 	}
 	return getLock(ctx, c, &getLockInput{in.Name, true})
 }
 
 type breakInput struct {
-	Name  string `path:"name"`
-	Token uint64 `query:"token" required:"true" doc:"the token of the holder, so that a later holder is not affected"`
+	Name  string       `path:"name"`
+	Token decimalParam `query:"token" required:"true" doc:"the token of the holder, so that a later holder is not affected"`
 }
 
 func breakLock(ctx context.Context, c *consensus.Client, in *breakInput) (Lock, error) {
-	if err := c.Break(ctx, in.Name, in.Token); err != nil {
+	if err := c.Break(ctx, in.Name, in.Token.value()); err != nil {
 		return Lock{}, err
 	}
-	return findHolder(ctx, c, consensus.LocksOptions{Name: in.Name, Consistent: true}, in.Token)
+	return findHolder(ctx, c, consensus.LocksOptions{Name: in.Name, Consistent: true}, in.Token.value())
 }
 
 type watchLocksInput struct {
@@ -244,6 +249,6 @@ func (s *Server) watchLocks(ctx context.Context, in *watchLocksInput) (func(huma
 		return n.Consensus().Observe(ctx, in.Name)
 	}
 	return func(hc huma.Context) {
-		relayChanges(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.sendNext(EventLock, lockOf(h)) })
+		relayChanges(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.sendNext(eventLock, lockOf(h)) })
 	}, nil
 }

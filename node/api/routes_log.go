@@ -121,12 +121,12 @@ func parseLogCursor(location, given string) (consensus.Cursor, error) {
 // writeRecord sends one delivery of the log. nil stands for the start of the subscription.
 func (in *subscribeInput) writeRecord(out *sender, start consensus.Cursor, d *consensus.Delivery) error {
 	if d == nil {
-		return out.sendAt(EventSubscribed, start.String(), BroadcastMark{})
+		return out.sendAt(EventSubscribed, start.String(), broadcastMark{})
 	}
 	out.position = d.Cursor.String
 	switch id, r := d.Cursor.String(), d.Record; {
 	case d.Reset:
-		return out.sendAt(EventReset, id, BroadcastMark{id})
+		return out.sendAt(EventReset, id, broadcastMark{id})
 	case r == nil:
 		return out.sendAt(EventGap, id, BroadcastGap{ID: id, From: Uint64(d.Gap.From), To: Uint64(d.Gap.To)})
 	case in.Name == "" || in.Name == r.Name:
@@ -135,7 +135,7 @@ func (in *subscribeInput) writeRecord(out *sender, start consensus.Cursor, d *co
 			Payload: append([]byte{}, r.Payload...), Text: printed(r.Payload),
 		})
 	case in.Consumer != "":
-		return out.sendAt(EventSkipped, id, BroadcastMark{id})
+		return out.sendAt(EventSkipped, id, broadcastMark{id})
 	}
 	return nil
 }

@@ -52,6 +52,7 @@ func (s *Server) register(api huma.API) {
 
 type stopInput struct {
 	Restarting bool `query:"restarting" doc:"the node's service instances keep their status for up to a minute"`
+	Drain      bool `query:"drain" doc:"start no further programs of jobs, and answer and stop once the running ones have ended; closing the request undoes that"`
 }
 
 func (s *Server) registerNode(api huma.API) {
@@ -67,6 +68,11 @@ func (s *Server) registerNode(api huma.API) {
 	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and exit")
 	stop.DefaultStatus = http.StatusAccepted
 	huma.Register(api, stop, func(ctx context.Context, in *stopInput) (*output[Health], error) {
+		if in.Drain && s.full != nil {
+			if err := s.drainAll(ctx); err != nil {
+				return nil, s.failJob(err, "")
+			}
+		}
 		if in.Restarting && s.full != nil {
 			s.full.AnnounceRestart(ctx)
 		}

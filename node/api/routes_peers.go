@@ -39,26 +39,36 @@ type Pong struct {
 	Error     string  `json:"error,omitempty"` // why there was no reply
 }
 
-// PeerAddress is the address of a peer.
-type PeerAddress struct {
+// peerAddress is the address of a peer.
+type peerAddress struct {
 	Addr string `json:"addr" maxLength:"1024" doc:"HOST[:PORT], a multiaddr, or a member's peer ID, name or unique ID suffix to use its advertised addresses"`
 }
 
 func (s *Server) registerPeers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/peers", "peers", "List the connected peers, sorted by ID"),
-		func(context.Context, *struct{}) (*output[Page[Peer]], error) {
-			peers := list(s.node.Peers(), peerOf)
-			slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
-			return &output[Page[Peer]]{Page[Peer]{Items: peers}}, nil
-		})
+	huma.Register(api, operation(api, http.MethodGet, "/v1/peers", "peers", "List the connected peers, sorted by ID"), s.listPeers)
 	huma.Register(api, operation(api, http.MethodPost, "/v1/peers", "peer-connect", "Connect to a peer, ignoring any dial backoff"), s.connect)
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/peers/{id}", "peer-disconnect",
 		"Close the connections to a peer; the node may reconnect automatically"), s.disconnect)
 	registerStream(api, operation(api, http.MethodPost, "/v1/peers/{id}/ping", "peer-ping", "Ping a peer and report the path of each reply"),
-		map[string]any{EventPong: Pong{}}, s.ping)
+		map[string]any{eventPong: Pong{}}, s.ping)
 }
 
-type connectInput struct{ Body PeerAddress }
+type peersInput struct {
+	NoPing bool `query:"no_ping" doc:"do not ping the peers; rtt_seconds is then null unless it was measured in the last 15 s"`
+}
+
+func (s *Server) listPeers(ctx context.Context, in *peersInput) (*output[Page[Peer]], error) {
+	connected := s.node.Peers()
+	if !in.NoPing {
+		s.pingPeers(ctx, connected)
+	}
+	s.roundTrips.fill(connected, time.Now())
+	peers := list(connected, peerOf)
+	slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
+	return &output[Page[Peer]]{Page[Peer]{Items: peers}}, nil
+}
+
+type connectInput struct{ Body peerAddress }
 
 func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], error) {
 	info, err := s.locatePeer(ctx, in.Body.Addr)
@@ -95,7 +105,7 @@ func itself() *Error {
 	return problem(node.CodeBadPeerID, "the peer is this node itself", "p2pnode members")
 }
 
-func (s *Server) disconnect(ctx context.Context, in *memberInput) (*output[PeerAddress], error) {
+func (s *Server) disconnect(ctx context.Context, in *memberInput) (*output[peerAddress], error) {
 	id, err := s.resolvePeer(ctx, in.ID)
 	if err != nil {
 		return nil, err
@@ -107,7 +117,7 @@ func (s *Server) disconnect(ctx context.Context, in *memberInput) (*output[PeerA
 	case !was:
 		return nil, problem(node.CodeNotFound, fmt.Sprintf("%s is not connected", id), "p2pnode peers")
 	}
-	return &output[PeerAddress]{PeerAddress{Addr: "/p2p/" + id.String()}}, nil
+	return &output[peerAddress]{peerAddress{Addr: "/p2p/" + id.String()}}, nil
 }
 
 // resolvePeer is like resolve, but also finds connected non-members.
@@ -153,7 +163,7 @@ func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), e
 	}
 	return func(hc huma.Context) {
 		relay(s, hc, func(ctx context.Context) iter.Seq2[Pong, error] { return s.pongs(ctx, info.ID, p.Name, in.Count) },
-			func(out *sender, p Pong) (bool, error) { return false, out.send(EventPong, 0, p) })
+			func(out *sender, p Pong) (bool, error) { return false, out.send(eventPong, 0, p) })
 	}, nil
 }
 

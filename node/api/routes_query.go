@@ -22,8 +22,8 @@ import (
 
 // Events of a query's stream.
 const (
-	EventAnswer    = "answer" // the outcome for one target
-	EventQueryDone = "done"   // every target has an outcome
+	eventAnswer    = "answer" // the outcome for one target
+	eventQueryDone = "done"   // every target has an outcome
 )
 
 // QueryAnswer is the outcome of a query for one target: an answer, or the reason why there is none.
@@ -64,7 +64,7 @@ func (s *Server) registerQueries(api huma.API) {
 		"Ask the live members and stream one answer or reason for each; the request body is the raw payload")
 	op.MaxBodyBytes = query.MaxPayload + 1 // huma refuses a body that fills the limit
 	op.RequestBody = &huma.RequestBody{}
-	registerStream(api, op, map[string]any{EventAnswer: QueryAnswer{}, EventQueryDone: QuerySummary{}}, s.query)
+	registerStream(api, op, map[string]any{eventAnswer: QueryAnswer{}, eventQueryDone: QuerySummary{}}, s.query)
 	op.RequestBody.Required = false // the payload may be empty
 }
 
@@ -137,9 +137,9 @@ func (s *Server) query(ctx context.Context, in *queryInput) (func(huma.Context),
 	return func(hc huma.Context) {
 		relay(s, hc, events, func(out *sender, e any) (bool, error) {
 			if _, done := e.(QuerySummary); done {
-				return true, out.send(EventQueryDone, 0, e)
+				return true, out.send(eventQueryDone, 0, e)
 			}
-			return false, out.send(EventAnswer, 0, e)
+			return false, out.send(eventAnswer, 0, e)
 		})
 	}, nil
 }

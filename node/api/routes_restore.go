@@ -80,7 +80,7 @@ func (s *Server) restore(_ context.Context, o *RestoreOptions) (*huma.StreamResp
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
 		rs := &restorer{server: s, options: o, jobs: map[string][]worker.Change{}}
-		err := rs.read(r.Body)
+		err := rs.read(ctx, r.Body)
 		if err == nil {
 			err = rs.apply(ctx)
 		}
@@ -108,10 +108,7 @@ type restorer struct {
 	jobBytes int
 }
 
-// maxJobBytes bounds the work keys that a restore holds in memory. It equals the default of state.max_memory.
-const maxJobBytes = 256 << 20
-
-func (r *restorer) read(body io.Reader) (err error) {
+func (r *restorer) read(ctx context.Context, body io.Reader) (err error) {
 	o := r.options
 	if o.NoKeys && o.onlyKeys() {
 		return invalid("query.no_keys", "true", "cannot be combined with a topic or a prefix")
@@ -125,7 +122,7 @@ func (r *restorer) read(body io.Reader) (err error) {
 	if r.node, err = r.server.fullNode(); err != nil {
 		return err
 	}
-	if r.file, err = openBackup(body); err != nil {
+	if r.file, err = openBackup(ctx, body); err != nil {
 		return err
 	}
 	head := r.file.head
@@ -137,7 +134,11 @@ func (r *restorer) read(body io.Reader) (err error) {
 	if r.state, err = r.node.Replica().Restore(head.Network, head.Authorities, keys); err != nil {
 		return r.file.lines.fatal(err)
 	}
-	err = r.file.readAll(func(s *replica.Snapshot) error {
+	selected := replica.ReadOptions{
+		Keep:      func(topic, key string) bool { return o.selects(topic) && strings.HasPrefix(key, o.Prefix) },
+		MaxMemory: r.node.Replica().MaxMemory(),
+	}
+	err = r.file.readAll(selected, func(s *replica.Snapshot) error {
 		if s.Topic() != wire.Members && !o.selects(s.Topic()) {
 			return nil
 		}
@@ -160,7 +161,7 @@ func (r *restorer) addJobs(s *replica.Snapshot) error {
 			r.jobBytes += e.Size()
 		}
 	}
-	if r.jobBytes > maxJobBytes {
+	if r.jobBytes > r.node.Replica().MaxMemory() {
 		return replica.ErrBackupTooLarge
 	}
 	return nil
@@ -281,7 +282,8 @@ func (s *Server) failRestore(err error) *Error {
 	case errors.As(err, new(*LineError)):
 		return problem(node.CodeBadBackup, "nothing was restored: "+err.Error(), "use an unchanged file that 'p2pnode backup' wrote")
 	case errors.Is(err, replica.ErrBackupTooLarge):
-		return problem(node.CodeQuotaExceeded, "nothing was restored: the keys do not fit into this node's memory", "raise state.max_memory; or "+inParts)
+		return problem(node.CodeQuotaExceeded, "nothing was restored: the keys do not fit into this node's memory"+s.budgetNote(),
+			"raise state.max_memory; or "+inParts)
 	case errors.As(err, new(*gossipstate.QuotaError)) && !errors.As(err, new(*replica.LimitedError)):
 		return problem(node.CodeQuotaExceeded, err.Error(), inParts)
 	case errors.Is(err, replica.ErrListLost):

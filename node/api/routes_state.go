@@ -83,7 +83,11 @@ type listInput struct {
 	AtRisk     bool   `query:"at_risk" doc:"only shared keys whose writer is gone and that no node has adopted"`
 	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"maximum number of entries per page; a page also ends after 1 MiB of values"`
 	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the previous page"`
+	Prefer     string `header:"Prefer" doc:"return=minimal leaves out the values: value is null, and text is absent"`
 }
+
+// minimal is the preference (RFC 7240) for a list without values.
+const minimal = "return=minimal"
 
 func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]], error) {
 	after, err := parseCursor(in.Cursor)
@@ -109,7 +113,10 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	var size int
 	owners := map[ownerState]ownerFields{}
 	for i := range all {
-		v := &all[i]
+		v, valueSize := new(all[i]), len(all[i].Value)
+		if in.Prefer == minimal {
+			v.Value = nil
+		}
 		if i == in.Limit || i > 0 && size+len(v.Value) > pageBytes {
 			next := cursor{all[i-1].Key, all[i-1].Owner}.String()
 			page.NextCursor = &next
@@ -121,7 +128,11 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 			owner = ownerFieldsOf(v)
 			owners[ownerState{v.Owner, v.Root}] = owner
 		}
-		page.Items = append(page.Items, valueOwnedBy(owner, v))
+		item := valueOwnedBy(owner, v)
+		if in.Prefer == minimal {
+			item.Value, item.Text, item.Size, item.ETag = nil, nil, valueSize, etagOf(&all[i])
+		}
+		page.Items = append(page.Items, item)
 	}
 	return &output[Page[Value]]{page}, nil
 }
@@ -290,7 +301,7 @@ func (s *Server) prove(ctx context.Context, in *GetParams) (*output[Proof], erro
 // WriteParams holds the parameters of PUT and DELETE on a key.
 type WriteParams struct {
 	KeyParam
-	IfMatch     string `header:"If-Match" doc:"write only if the key is at this version, given as an ETag"`
+	IfMatch     string `header:"If-Match" doc:"write only if the key holds the write with this ETag, or is at this version; in quotes"`
 	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"write only if the key does not exist"`
 	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the write: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the write is kept"`
@@ -338,7 +349,7 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 	if err != nil {
 		return nil, err
 	}
-	if o.IfClock, err = in.condition(); err != nil {
+	if o.IfClock, o.IfWrite, err = in.condition(); err != nil {
 		return nil, err
 	}
 	t, err := s.topic(in.Topic)
@@ -354,7 +365,8 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 		return nil, s.fail(err, in.Key)
 	}
 	v, clock := w.Value, Uint64(w.Value.Clock)
-	out := &writtenOutput{etag(clock), Written{Value: valueOf(v), PeersSent: w.PeersSent, Warning: s.writeWarning(ctx, in.Topic)}}
+	out := &writtenOutput{Body: Written{Value: valueOf(v), PeersSent: w.PeersSent, Warning: s.writeWarning(ctx, in.Topic)}}
+	out.ETag = strconv.Quote(out.Body.ETag)
 	if wait == nil {
 		return out, nil
 	}
@@ -369,27 +381,6 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 		return nil, e
 	}
 	return out, nil
-}
-
-// condition parses If-Match and If-None-Match. It returns nil for no condition, and a clock of 0 if the key must be
-// absent.
-func (in *WriteParams) condition() (*gossipstate.Clock, error) {
-	switch {
-	case in.IfMatch != "" && in.IfNoneMatch != "":
-		return nil, invalid("header.If-None-Match", in.IfNoneMatch, "cannot be combined with If-Match")
-	case in.IfNoneMatch != "":
-		return new(gossipstate.Clock), nil
-	case in.IfMatch == "":
-		return nil, nil
-	}
-	digits, opened := strings.CutPrefix(in.IfMatch, `"`)
-	digits, closed := strings.CutSuffix(digits, `"`)
-	clock, err := strconv.ParseUint(digits, 10, 64)
-	if !opened || !closed || err != nil || clock == 0 {
-		return nil, invalid("header.If-Match", in.IfMatch, `is not the ETag of one version, such as "7"`)
-	}
-	c := gossipstate.Clock(clock)
-	return &c, nil
 }
 
 // cancelAtClose arranges for cancel to be called when the server stops. Calling release undoes that.

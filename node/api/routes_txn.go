@@ -3,6 +3,7 @@ package api
 // This file holds POST /v1/txn, which writes several keys atomically, and its client.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -19,8 +20,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
-// MaxTxnBytes limits the JSON of one Txn. It is half of the largest quota. See also replica.MaxTxnKeys.
-const MaxTxnBytes = 32 << 20
+// MaxTxnBytes limits the JSON of one Txn. That holds 32 MiB of values in base64, under replica.MaxTxnKeys of the longest keys.
+const MaxTxnBytes = 80 << 20
 
 const (
 	txnPath   = "/v1/txn"
@@ -50,9 +51,13 @@ type TxnSet struct {
 	TTL         string `json:"ttl,omitempty" maxLength:"16" doc:"time to live, at least 1s, such as 90m; default: no expiry"`
 }
 
-// NewTxnSet returns the TxnSet for a value that may be binary.
+// NewTxnSet returns the TxnSet for a value that may be binary. Text also gets base64 if escaping it would take much more space.
 func NewTxnSet(key string, value []byte) TxnSet {
-	if printable(value) {
+	escapes := 0
+	for _, escaped := range []string{`"`, `\`, "\n", "\r", "\t", "\u2028", "\u2029"} {
+		escapes += len(escaped) * bytes.Count(value, []byte(escaped)) // JSON doubles each
+	}
+	if printable(value) && escapes <= len(value)/3+len(`,"encoding":"base64"`) {
 		return TxnSet{Key: key, Value: string(value)}
 	}
 	return TxnSet{Key: key, Value: base64.StdEncoding.EncodeToString(value), Encoding: "base64"}
@@ -80,7 +85,7 @@ type txnInput struct {
 
 func (s *Server) registerTxn(api huma.API) {
 	op := operation(api, http.MethodPost, txnPath, "state-txn", "Set and delete several keys atomically, if conditions hold on this node")
-	op.Description = fmt.Sprintf("A transaction may have up to %d keys and %d MiB.", replica.MaxTxnKeys, MaxTxnBytes>>20)
+	op.Description = fmt.Sprintf("A transaction may have up to %d keys, and %d MiB as JSON.", replica.MaxTxnKeys, MaxTxnBytes>>20)
 	op.MaxBodyBytes = MaxTxnBytes + 1 // huma refuses a body that fills the limit
 	huma.Register(api, op, s.txn)
 }

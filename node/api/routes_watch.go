@@ -24,7 +24,7 @@ func (s *Server) registerWatch(api huma.API) {
 		map[string]any{EventPut: Change{}, EventDel: Change{}, EventLost: Change{}, EventSynced: Synced{}, EventGap: Gap{}},
 		s.watchState)
 	registerStream(api, operation(api, http.MethodGet, "/v1/events", "events", "Stream membership events; after each connection and each gap, read GET /v1/members for the current state"),
-		map[string]any{EventMember: Transition{}, EventGap: Gap{}}, s.watchEvents)
+		map[string]any{eventMember: Transition{}, EventGap: Gap{}}, s.watchEvents)
 	registerStream(api, operation(api, http.MethodGet, followMembersPath, "members-watch", "Stream the member list, and then its changes"),
 		map[string]any{EventPut: MemberState{}, EventDel: MemberState{}, EventSynced: Synced{}, EventGap: Gap{}}, s.followMembers)
 }
@@ -163,7 +163,7 @@ func (w *stateWriter) gap(now uint64) Gap {
 }
 
 // eventTypes are the event types that /v1/events supports.
-var eventTypes = []string{EventMember}
+var eventTypes = []string{eventMember}
 
 type eventsInput struct {
 	Types string `query:"types" maxLength:"256" doc:"comma-separated event types (currently only member); default: all"`
@@ -183,7 +183,7 @@ func (s *Server) watchEvents(_ context.Context, in *eventsInput) (func(huma.Cont
 				s.metrics.gaps.Inc()
 				return false, out.sendNext(EventGap, Gap{})
 			}
-			return false, out.sendNext(EventMember, transitionOf(t))
+			return false, out.sendNext(eventMember, transitionOf(t))
 		})
 	}, nil
 }

@@ -70,6 +70,7 @@ func receive[T any](ctx context.Context, t *testing.T, c <-chan T) (next T) {
 // The library's Watch and the API's stream must report the same events with the same IDs, even though their consumers
 // write while they read, and the stream is interrupted and resumed.
 func TestLibraryWatchAndAPIStreamReportTheSameEvents(t *testing.T) {
+	t.Parallel()
 	const asks = 12
 	n, client, _ := realNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // expires only if events are lost; generous because about 250 writes wait for the disk

@@ -163,8 +163,10 @@ type Server struct {
 	encoded   eventcache.Cache
 	netcheck  atomic.Pointer[node.Netcheck] // result of the last netcheck, or nil
 
+	roundTrips roundTrips
+
 	closing chan struct{}  // closed when the server stops, which ends streams and waits
-	active  sync.WaitGroup // requests in progress
+	active  sync.WaitGroup // requests in progress, and their pings
 
 	reloading sync.Mutex // serializes the reading of files, and guards tokenFile
 	tokenFile string

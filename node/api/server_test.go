@@ -25,6 +25,7 @@ import (
 )
 
 func TestValidateReportsEveryInvalidConfigField(t *testing.T) {
+	t.Parallel()
 	err := (&Config{}).Validate()
 	for _, field := range []string{"Listen", "Stop", "Logger"} {
 		require.ErrorContains(t, err, field)
@@ -62,6 +63,7 @@ func TestValidateReportsEveryInvalidConfigField(t *testing.T) {
 }
 
 func TestSocketIsPrivateAndRemovedOnStop(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	info, err := os.Lstat(s.socket)
 	require.NoError(t, err)
@@ -75,6 +77,7 @@ func TestSocketIsPrivateAndRemovedOnStop(t *testing.T) {
 }
 
 func TestSocketPathOfMaximumLengthWorks(t *testing.T) {
+	t.Parallel()
 	dir := sockettest.Dir(t)
 	path := filepath.Join(dir, strings.Repeat("s", locate.MaxSocketPath-len(dir)-1))
 	require.Len(t, path, locate.MaxSocketPath)
@@ -85,6 +88,7 @@ func TestSocketPathOfMaximumLengthWorks(t *testing.T) {
 }
 
 func TestSecondServerIsRefused(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	second, err := New(newFakeNode(), config(t, "unix:"+s.socket))
 	require.NoError(t, err)
@@ -105,6 +109,7 @@ func deadSocket(t *testing.T, path string) {
 }
 
 func TestSocketOfADeadNodeIsReplaced(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	deadSocket(t, path)
 	client, err := NewClient("unix:" + path)
@@ -125,6 +130,7 @@ func TestSocketOfADeadNodeIsReplaced(t *testing.T) {
 }
 
 func TestClosedTCPPortIsNotReportedAsStaleSocket(t *testing.T) {
+	t.Parallel()
 	client, err := NewClient("tcp://127.0.0.1:1")
 	require.NoError(t, err)
 	_, err = client.Livez(t.Context())
@@ -135,6 +141,7 @@ func TestClosedTCPPortIsNotReportedAsStaleSocket(t *testing.T) {
 }
 
 func TestRegularFileAtSocketPathIsNotRemoved(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	require.NoError(t, os.WriteFile(path, []byte("precious"), 0o600))
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
@@ -146,6 +153,7 @@ func TestRegularFileAtSocketPathIsNotRemoved(t *testing.T) {
 }
 
 func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
@@ -157,6 +165,7 @@ func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
 }
 
 func TestSocketDirectoryIsCreated(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(sockettest.Dir(t), "a", "b")
 	server, err := New(newFakeNode(), config(t, "unix:"+filepath.Join(dir, "api.sock")))
 	require.NoError(t, err)
@@ -168,6 +177,7 @@ func TestSocketDirectoryIsCreated(t *testing.T) {
 }
 
 func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
+	t.Parallel()
 	server, err := New(newFakeNode(), config(t, "tcp://127.0.0.1:0"))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
@@ -194,6 +204,7 @@ func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
 }
 
 func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode(), "Node.internal", "[fd00::1]")
 	for name, c := range map[string]struct {
 		header []string
@@ -232,6 +243,7 @@ func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
 }
 
 func TestUnknownPathsAndMethodsReturnProblemDocuments(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for request, code := range map[string]string{
 		"GET /":                   node.CodeNotFound,
@@ -264,6 +276,7 @@ type panickingNode struct{ *fakeNode }
 func (panickingNode) Status(context.Context) (node.Status, error) { panic("boom") }
 
 func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
+	t.Parallel()
 	n := panickingNode{newFakeNode()}
 	var log strings.Builder
 	cfg := config(t, "unix:none")
@@ -279,6 +292,7 @@ func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
 }
 
 func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	events.one()
@@ -303,6 +317,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 }
 
 func TestShutdownClosesStalledRequests(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	conn, err := net.Dial("unix", s.socket)
 	require.NoError(t, err)
@@ -319,6 +334,7 @@ func TestShutdownClosesStalledRequests(t *testing.T) {
 }
 
 func TestStopRouteCallsConfigStop(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	require.NoError(t, s.client.Stop(t.Context()))
 	<-s.stops
@@ -327,6 +343,7 @@ func TestStopRouteCallsConfigStop(t *testing.T) {
 }
 
 func TestClientExplainsBadAddressOrServer(t *testing.T) {
+	t.Parallel()
 	_, err := NewClient("127.0.0.1:port")
 	var wrong *ListenError
 	require.ErrorAs(t, err, &wrong)
@@ -351,6 +368,7 @@ func TestClientExplainsBadAddressOrServer(t *testing.T) {
 }
 
 func TestEchoedInputIsCutBetweenRunes(t *testing.T) {
+	t.Parallel()
 	server := serve(t, newFakeNode())
 	echo := func(input string) string {
 		return server.raw("GET", "/v1/state?cursor="+url.QueryEscape(input), "").problem(t).Errors[0].Value
@@ -364,12 +382,14 @@ func TestEchoedInputIsCutBetweenRunes(t *testing.T) {
 }
 
 func TestErrorMessageListsAllFaults(t *testing.T) {
+	t.Parallel()
 	e := &Error{Code: node.CodeValidation, Detail: "the request is not valid"}
 	e.Errors = []Fault{{Location: "a", Message: "one"}, {Location: "b", Message: "two"}}
 	require.EqualError(t, e, "the request is not valid: a: one; b: two")
 }
 
 func TestErrorTitleIsMadeFromTheCode(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	require.Equal(t, "Validation", s.raw("DELETE", "/v1/state", "").problem(t).Title)
 	require.Equal(t, "Method not allowed", s.raw("PUT", "/v1/digest", "").problem(t).Title)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestSimulationOverTheAPIMatchesALocalRun(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for _, model := range experiment.Models() {
 		cfg := experiment.DefaultConfig(model)
@@ -31,6 +32,7 @@ func TestSimulationOverTheAPIMatchesALocalRun(t *testing.T) {
 }
 
 func TestSimulationOverALimitIsRefused(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for query, want := range map[string]string{
 		"nodes=1":                  "must be 2 to 1000000",

@@ -14,6 +14,7 @@ import (
 )
 
 func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	l, err := whitebox.OpenSocket("unix:"+path, path, func(uintptr) error { return syscall.EINVAL }) // as on macOS
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestDeletePrefixIsOneWriteAndSkipsReservedKeys(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	ctx := t.Context()
 	topic, err := n.Topic("")
@@ -49,6 +50,7 @@ func TestDeletePrefixIsOneWriteAndSkipsReservedKeys(t *testing.T) {
 }
 
 func TestRawValue(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	topic, err := n.Topic("")
 	require.NoError(t, err)
@@ -58,9 +60,9 @@ func TestRawValue(t *testing.T) {
 	for _, c := range []struct{ value, stored, sent string }{
 		{"\x00\xff\r\n", "image/png", "image/png"},
 		{"<script>", "text/html; charset=utf-8", "text/html; charset=utf-8"},
-		{"text", "text/html\r\nSet-Cookie: a=b", "text/plain"},
+		{"text", "text/html\r\nSet-Cookie: a=b", "text/plain; charset=utf-8"},
 		{"\x00", "", "application/octet-stream"},
-		{"", "text/plain", "text/plain"},
+		{"", "text/plain", "text/plain; charset=utf-8"},
 	} {
 		w, err := topic.Set(t.Context(), "k", []byte(c.value), replica.WriteOptions{ContentType: c.stored})
 		require.NoError(t, err)
@@ -68,7 +70,7 @@ func TestRawValue(t *testing.T) {
 			a := get("k" + query)
 			require.Equal(t, c.value, a.body)
 			require.Equal(t, c.sent, a.header.Get("Content-Type"))
-			require.Equal(t, fmt.Sprintf(`"%d"`, w.Value.Clock), a.header.Get("ETag"))
+			require.Equal(t, fmt.Sprintf(`"%d-%016x"`, w.Value.Clock, w.Value.WriteID()), a.header.Get("ETag"))
 			require.Contains(t, a.header.Get("Content-Security-Policy"), "sandbox")
 		}
 	}

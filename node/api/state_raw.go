@@ -4,6 +4,9 @@ package api
 
 import (
 	"mime"
+	"strconv"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -24,14 +27,24 @@ func (in *oneInput) Resolve(ctx huma.Context) []error {
 
 // respond returns v in the form that the request asks for.
 func (in *oneInput) respond(v replica.Value) *valueOutput {
-	out := &valueOutput{ETag: etag(Uint64(v.Clock))}
+	out := &valueOutput{ETag: strconv.Quote(etagOf(&v))}
 	if !in.Raw {
 		out.Body = valueOf(v)
 		return out
 	}
-	out.Body, out.Policy, out.ContentType = v.Value, rawPolicy, contentType("", v.Value)
-	if mediaType, params, err := mime.ParseMediaType(v.ContentType); err == nil {
-		out.ContentType = mime.FormatMediaType(mediaType, params)
-	}
+	out.Body, out.Policy, out.ContentType = v.Value, rawPolicy, rawContentType(v)
 	return out
+}
+
+// rawContentType returns the stored content type of v if it is valid. Text in UTF-8 names its charset, because some clients would
+// assume Latin-1.
+func rawContentType(v replica.Value) string {
+	mediaType, params, err := mime.ParseMediaType(v.ContentType)
+	if err != nil {
+		mediaType, params = contentType("", v.Value), map[string]string{}
+	}
+	if strings.HasPrefix(mediaType, "text/") && params["charset"] == "" && utf8.Valid(v.Value) {
+		params["charset"] = "utf-8"
+	}
+	return mime.FormatMediaType(mediaType, params)
 }

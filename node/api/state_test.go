@@ -21,6 +21,7 @@ import (
 )
 
 func TestSetValueIsReadBack(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	w, err := s.client.Set(t.Context(), "app/color", []byte("teal"), WriteOptions{TTL: time.Hour})
 	require.NoError(t, err)
@@ -56,6 +57,7 @@ func TestSetValueIsReadBack(t *testing.T) {
 }
 
 func TestTopicsHaveSeparateKeys(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	extra := s.client.WithTopic("extra")
 	_, err := extra.Set(t.Context(), "k", []byte("v"), WriteOptions{})
@@ -72,6 +74,7 @@ func TestTopicsHaveSeparateKeys(t *testing.T) {
 }
 
 func TestValueOnTheWireHasStringsForLargeNumbers(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	n.main().fromPeer(replica.Value{
 		Key: "big", Owner: testPeer(2), Clock: math.MaxUint64, Version: 1<<53 + 1, Value: []byte{0xff, 0}, Root: [32]byte{0xab},
@@ -79,15 +82,16 @@ func TestValueOnTheWireHasStringsForLargeNumbers(t *testing.T) {
 	s := serve(t, n)
 	a := s.raw("GET", "/v1/state/big", "")
 	require.Equal(t, http.StatusOK, a.status)
-	require.Equal(t, `"18446744073709551615"`, a.header.Get("ETag"))
+	require.Regexp(t, `^"18446744073709551615-[0-9a-f]{16}"$`, a.header.Get("ETag"))
 	require.Equal(t, map[string]any{
 		"key": "big", "owner": testPeer(2).String(), "version": "18446744073709551615", "owner_version": "9007199254740993",
 		"value": "/wA=", "encoding": "base64", "size": jsonNumber("2"), "content_type": "", "written": nil, "expires": nil,
-		"digest": "ab" + strings.Repeat("00", 31), "deleted": false,
+		"digest": "ab" + strings.Repeat("00", 31), "deleted": false, "etag": strings.Trim(a.header.Get("ETag"), `"`),
 	}, object(t, a.body))
 }
 
 func TestKeysWithSpecialCharactersCanBeWritten(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	keys := []string{
 		"a", "app/color", "a//b", "/a", "a/", ".", "..", "../x", "a/./b", "a/../b", "//", "a b", "a?b=c#d", "a%2Fb", "~/own",
@@ -108,6 +112,7 @@ func TestKeysWithSpecialCharactersCanBeWritten(t *testing.T) {
 }
 
 func TestInvalidKeyIsRejected(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "", nil, WriteOptions{})
 	require.Error(t, err)
@@ -120,6 +125,7 @@ func TestInvalidKeyIsRejected(t *testing.T) {
 }
 
 func TestRequestBodyIsStoredUnchanged(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for name, c := range map[string]struct{ body, sent, kept string }{
 		"text without a type":   {"teal", "", "text/plain"},
@@ -146,6 +152,7 @@ func TestRequestBodyIsStoredUnchanged(t *testing.T) {
 }
 
 func TestValuesUpToTheSizeLimitAreAccepted(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for _, size := range []int{1, 1 << 10, wire.MaxValue - 1, wire.MaxValue} {
 		value := []byte(strings.Repeat("é", size))[:size]
@@ -170,6 +177,7 @@ func TestValuesUpToTheSizeLimitAreAccepted(t *testing.T) {
 }
 
 func TestConditionalWrites(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	at := func(v uint64) WriteOptions { return WriteOptions{IfVersion: &v} }
 	_, err := s.client.Set(t.Context(), "k", []byte("1"), at(3))
@@ -192,7 +200,7 @@ func TestConditionalWrites(t *testing.T) {
 
 	a = s.raw("DELETE", "/v1/state/k", "", "If-Match", `"2"`)
 	require.Equal(t, http.StatusOK, a.status, a.body)
-	require.Equal(t, `"3"`, a.header.Get("ETag"))
+	require.Regexp(t, `^"3-`, a.header.Get("ETag"))
 
 	for _, bad := range []string{"2", `"two"`, `W/"2"`, `"0"`, "*", `"1", "2"`, `""`, `"18446744073709551616"`} {
 		e := s.raw("PUT", "/v1/state/k", "x", "If-Match", bad).problem(t)
@@ -205,6 +213,7 @@ func TestConditionalWrites(t *testing.T) {
 }
 
 func TestWriteWaitsForMembers(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	topic := s.node.main()
 	topic.setSeen(2)
@@ -240,6 +249,7 @@ func TestWriteWaitsForMembers(t *testing.T) {
 }
 
 func TestWaitEndsWithItsRequest(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-s.node.main().waiting; cancel() }()
@@ -248,6 +258,7 @@ func TestWaitEndsWithItsRequest(t *testing.T) {
 }
 
 func TestValidationErrorNamesTheInvalidParameter(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for request, location := range map[string]string{
 		"PUT /v1/state/k?wait=some":        "query.wait",
@@ -289,6 +300,7 @@ func TestValidationErrorNamesTheInvalidParameter(t *testing.T) {
 }
 
 func TestListPagesInOrder(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	var want []string
 	for i := range 25 {
@@ -334,6 +346,7 @@ func TestListPagesInOrder(t *testing.T) {
 }
 
 func TestPageOfLargeValuesEndsEarly(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for i := range 40 {
 		_, err := s.client.Set(t.Context(), fmt.Sprintf("%02d", i), make([]byte, wire.MaxValue), WriteOptions{})
@@ -347,6 +360,7 @@ func TestPageOfLargeValuesEndsEarly(t *testing.T) {
 }
 
 func TestDigestRouteReportsWhichMembersAgree(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	_, err := s.client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
@@ -379,6 +393,7 @@ func TestDigestRouteReportsWhichMembersAgree(t *testing.T) {
 }
 
 func TestPagesSkipTheKeysOfLayers(t *testing.T) {
+	t.Parallel()
 	n, client, _ := realNode(t)
 	topic, err := n.Topic("")
 	require.NoError(t, err)
@@ -401,4 +416,18 @@ func keysOf(values []Value) (keys []string) {
 		keys = append(keys, v.Key)
 	}
 	return keys
+}
+
+func TestListWithoutValuesKeepsTheirSizes(t *testing.T) {
+	t.Parallel()
+	_, client, _ := realNode(t)
+	_, err := client.Set(t.Context(), "app/color", []byte("teal"), WriteOptions{})
+	require.NoError(t, err)
+	want, err := client.Snapshot(t.Context(), "app/")
+	require.NoError(t, err)
+	require.Equal(t, "teal", string(want[0].Value))
+	want[0].Value, want[0].Text = nil, nil
+	got, err := client.WithoutValues().List(t.Context(), ListOptions{Prefix: "app/"})
+	require.NoError(t, err)
+	require.Equal(t, want, got)
 }

@@ -79,7 +79,7 @@ func (s *sender) ping(now time.Time) error {
 	if s.position != nil {
 		id = s.position()
 	}
-	return s.sendAt(EventPing, id, Ping{Time: stamp(now)})
+	return s.sendAt(eventPing, id, Ping{Time: stamp(now)})
 }
 
 // sendAt is send for an ID of any form.
@@ -139,7 +139,7 @@ func (s *sender) flush() error {
 func openStream(ctx huma.Context) *sender {
 	r, w := humago.Unwrap(ctx)
 	s := &sender{w: w, rc: http.NewResponseController(w), ndjson: wantsNDJSON(r.Header.Get("Accept")), resumed: r.Header.Get(lastEventID)}
-	contentType := eventStream
+	contentType := eventStream + "; charset=utf-8" // some clients would assume Latin-1
 	if s.ndjson {
 		contentType = ndjson
 	}
@@ -230,7 +230,7 @@ func (s *Server) sendFailure(hc huma.Context, out *sender, err error) {
 	r, _ := humago.Unwrap(hc)
 	s.explainStop(&e, r)
 	complete(&e, r)
-	_ = out.send(EventError, 0, e)
+	_ = out.send(eventError, 0, e)
 }
 
 // registerStream registers an operation that responds with a stream. prepare validates the request and returns the
@@ -258,7 +258,7 @@ func registerStream[I any](api huma.API, op huma.Operation, events map[string]an
 
 // eventSchema describes a stream as an array of events, as huma's package sse does.
 func eventSchema(api huma.API, events map[string]any) *huma.Schema {
-	all := map[string]any{EventPing: Ping{}, EventError: Error{}}
+	all := map[string]any{eventPing: Ping{}, eventError: Error{}}
 	maps.Copy(all, events)
 	oneOf := make([]*huma.Schema, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {

@@ -2,11 +2,8 @@ package api_test
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,6 +26,7 @@ func createOn(t *testing.T, s *Server, spec string) string {
 }
 
 func TestNamedLimitsCloseAllOtherRoutes(t *testing.T) {
+	t.Parallel()
 	s, err := New(newFakeNode(), tokenConfig(t))
 	require.NoError(t, err)
 	ended, cancel := context.WithCancel(t.Context())
@@ -54,6 +52,7 @@ func TestNamedLimitsCloseAllOtherRoutes(t *testing.T) {
 }
 
 func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
+	t.Parallel()
 	n, owner := onlyVoter(t)
 	ctx, cfg := t.Context(), tokenConfig(t)
 	s, err := New(Of(n), cfg)
@@ -94,6 +93,7 @@ func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
 }
 
 func TestServiceTokenReachesOnlyItsServices(t *testing.T) {
+	t.Parallel()
 	n, _, _ := realNode(t)
 	s, err := New(Of(n), tokenConfig(t))
 	require.NoError(t, err)
@@ -131,6 +131,7 @@ func TestServiceTokenReachesOnlyItsServices(t *testing.T) {
 }
 
 func TestTokenExpires(t *testing.T) {
+	t.Parallel()
 	cfg := tokenConfig(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, err := New(newFakeNode(), cfg)
@@ -156,6 +157,7 @@ func TestTokenExpires(t *testing.T) {
 }
 
 func TestExpiryEndsStreams(t *testing.T) {
+	t.Parallel()
 	s := run(t, tokenConfig(t))
 	client, err := NewClient(s.Addr())
 	require.NoError(t, err)
@@ -172,23 +174,8 @@ func TestExpiryEndsStreams(t *testing.T) {
 	require.ErrorContains(t, last, "has expired")
 }
 
-// Release 0.3 reads only the field sha256, and would accept the token without its restrictions.
-func TestOlderReleasesCannotUseRestrictedTokens(t *testing.T) {
-	for restriction, usable := range map[string]bool{`"prefix":"a/"`: true, `"expires_seconds":60`: false, `"limits":{"locks":["a"]}`: false} {
-		cfg := tokenConfig(t)
-		s, err := New(newFakeNode(), cfg)
-		require.NoError(t, err)
-		secret := createOn(t, s, `{"name":"app","scope":"write",`+restriction+`}`)
-		text, err := os.ReadFile(cfg.TokenStore)
-		require.NoError(t, err)
-		var stored []struct{ SHA256 string }
-		require.NoError(t, json.Unmarshal(text, &stored))
-		require.Len(t, stored[0].SHA256, 64)
-		require.Equal(t, usable, stored[0].SHA256 == fmt.Sprintf("%x", sha256.Sum256([]byte(secret))), restriction)
-	}
-}
-
 func TestTokenCreatesNoneThatOutlivesIt(t *testing.T) {
+	t.Parallel()
 	s, err := New(newFakeNode(), tokenConfig(t))
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"temp","scope":"admin","expires_seconds":86400}`)
@@ -201,6 +188,7 @@ func TestTokenCreatesNoneThatOutlivesIt(t *testing.T) {
 }
 
 func TestDiagnosticsShowSettingsOnlyToAnAdmin(t *testing.T) {
+	t.Parallel()
 	cfg := tokenConfig(t)
 	cfg.Process.Describe = func() (map[string]string, []LogRecord) { return map[string]string{"node.name": "a"}, []LogRecord{} }
 	s, err := New(newFakeNode(), cfg)

@@ -104,6 +104,7 @@ func TestTokenAllowsOnlyTheRoutesOfItsScope(t *testing.T) {
 		"DELETE /v1/state/k":                "write",
 		"DELETE /v1/state?prefix=k":         "write",
 		"POST /v1/jobs":                     "write",
+		"POST /v1/jobs/x/drain":             "admin",
 		"POST /v1/jobs/x/pause":             "admin",
 		"GET /v1/mining":                    "read",
 		"PUT /v1/mining":                    "write",

@@ -3,6 +3,7 @@ package api_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +15,7 @@ import (
 )
 
 func TestTxnWritesAllOrNothing(t *testing.T) {
+	t.Parallel()
 	_, client, _ := realNode(t)
 	ctx := t.Context()
 	for _, key := range []string{"same", "old"} {
@@ -64,6 +66,7 @@ func (b beforeLaterPages) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestSnapshotIsWholeWhenABatchArrivesBetweenPages(t *testing.T) {
+	t.Parallel()
 	_, client, _ := realNode(t)
 	write := func(value string) {
 		var txn Txn
@@ -83,4 +86,33 @@ func TestSnapshotIsWholeWhenABatchArrivesBetweenPages(t *testing.T) {
 	for _, v := range values {
 		require.Equal(t, "new", string(v.Value))
 	}
+}
+
+// The limit of a file of keys is 32 MiB, however much its values grow in JSON.
+func TestValuesGrowByAtMostAThirdInATxn(t *testing.T) {
+	t.Parallel()
+	_, client, _ := realNode(t)
+	conn := whitebox.ConnOf(client)
+	last := &lastPost{RoundTripper: conn.HTTP.Transport}
+	conn.HTTP.Transport = last
+	for _, text := range []string{"<", `"`, "\n", "\u2028", "\x00", "a"} {
+		value := []byte(strings.Repeat(text, 60_000/len(text)))
+		_, err := client.Transact(t.Context(), Txn{Set: []TxnSet{NewTxnSet("k", value)}}, TxnOptions{})
+		require.NoError(t, err)
+		require.Less(t, last.bytes, int64(80_100), "%q", text)
+		values, err := client.Snapshot(t.Context(), "k")
+		require.NoError(t, err)
+		require.Equal(t, value, values[0].Value)
+	}
+}
+
+// lastPost is a transport that records the size of the latest request.
+type lastPost struct {
+	http.RoundTripper
+	bytes int64
+}
+
+func (l *lastPost) RoundTrip(r *http.Request) (*http.Response, error) {
+	l.bytes = r.ContentLength
+	return l.RoundTripper.RoundTrip(r)
 }

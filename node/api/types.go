@@ -218,6 +218,8 @@ type Peer struct {
 	Addr       string   `json:"addr"`
 	RTTSeconds *float64 `json:"rtt_seconds"` // null: not measured
 	Mesh       []string `json:"mesh"`        // topics whose gossipsub mesh includes the peer
+	Shortcut   bool     `json:"shortcut"`    // one end has chosen the connection to shorten the push trees
+	Avoided    bool     `json:"avoided"`     // the trees use the connection only if they have no other path
 	Agent      string   `json:"agent"`
 	Since      Time     `json:"since"`
 }
@@ -281,7 +283,7 @@ type Transition struct {
 type Value struct {
 	Key          string  `json:"key"`
 	Owner        string  `json:"owner"`
-	Version      Uint64  `json:"version"`       // the key's clock, also its ETag
+	Version      Uint64  `json:"version"`       // the key's clock; concurrent writes can have the same one
 	OwnerVersion Uint64  `json:"owner_version"` // the owner's version at which it was written
 	Value        []byte  `json:"value"`         // base64; null when deleted
 	Encoding     string  `json:"encoding" enum:"base64"`
@@ -293,6 +295,7 @@ type Value struct {
 	Digest       string  `json:"digest"`  // Merkle root of the owner's state, 64 hex digits
 	Deleted      bool    `json:"deleted"`
 	Author       string  `json:"author,omitempty" doc:"the original writer, if the owner adopted the entry"`
+	ETag         string  `json:"etag,omitempty" doc:"names this write, for If-Match: the ETag header without its quotes"`
 }
 
 // PastValue is one version of a key, past or current.
@@ -438,6 +441,9 @@ type Job struct {
 
 	Map string `json:"map,omitempty" doc:"the range of a running job in up to 128 parts: * has a result, ! has a failed cell, > in progress, # done, + partly done, . open"`
 
+	Left      []Range `json:"left,omitempty" doc:"the nonces that a failed or cancelled job with a range has not searched, with adjacent ranges merged"`
+	LeftCells Uint64  `json:"left_cells,omitempty" doc:"cells or items that a failed or cancelled job has not completed"`
+
 	WaitsFor []string `json:"waits_for,omitempty" doc:"peer IDs of the workers that hold the last cells"`
 
 	Exec *JobExec `json:"exec,omitempty"` // only for the kind exec
@@ -463,11 +469,11 @@ const (
 	EventLost   = "lost"   // a live value lost a conflict to another owner's value
 	EventSynced = "synced" // the snapshot is complete, changes follow
 	EventGap    = "gap"    // events were missed; in a state stream, a fresh snapshot and synced follow
-	EventPing   = "ping"   // keep-alive; Client does not yield it
-	EventPong   = "pong"   // the result of pinging a peer
-	EventMember = "member" // a member's status changed
-	EventJob    = "job"    // a job's progress
-	EventError  = "error"  // the error that ends the stream
+	eventPing   = "ping"   // keep-alive; Client does not yield it
+	eventPong   = "pong"   // the result of pinging a peer
+	eventMember = "member" // a member's status changed
+	eventJob    = "job"    // a job's progress
+	eventError  = "error"  // the error that ends the stream
 )
 
 // Event is an event that WatchState yields.

@@ -69,6 +69,7 @@ func set(t *testing.T, c *Client, key, value string) {
 }
 
 func TestWatchReportsOnlyNewChangesByDefault(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "old", "1")
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
@@ -97,6 +98,7 @@ func TestWatchReportsOnlyNewChangesByDefault(t *testing.T) {
 }
 
 func TestWatchWithInitialBeginsWithASnapshot(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for _, key := range []string{"app/a", "app/b", "else"} {
 		set(t, s.client, key, "1")
@@ -111,6 +113,7 @@ func TestWatchWithInitialBeginsWithASnapshot(t *testing.T) {
 }
 
 func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	first := read(t, s.client.WatchState(t.Context(), WatchOptions{Initial: true}))
@@ -131,6 +134,7 @@ func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
 }
 
 func TestWatchResumedTooLateGetsGapAndSnapshot(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	var last uint64
 	for i := range fakeMemory + 1 {
@@ -145,6 +149,7 @@ func TestWatchResumedTooLateGetsGapAndSnapshot(t *testing.T) {
 }
 
 func TestWatchResumedAfterNodeRestartGetsGap(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	last := uint64(1000)
@@ -158,11 +163,12 @@ func TestWatchResumedAfterNodeRestartGetsGap(t *testing.T) {
 
 // This test reads the raw stream instead of using Client.
 func TestWatchResumesFromLastEventIDHeader(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	set(t, s.client, "a", "x<y")
 	lines := s.lines("/v1/watch/state", "Last-Event-ID", "1", "Accept", eventStream)
-	require.Equal(t, eventStream, lines.header.Get("Content-Type"))
+	require.Equal(t, eventStream+"; charset=utf-8", lines.header.Get("Content-Type"))
 	require.Equal(t, []string{"id: 1", "event: synced", "data: {}", ""}, lines.take(4))
 	put := lines.take(4)
 	require.Equal(t, []string{"id: 2", "event: put"}, put[:2])
@@ -175,6 +181,7 @@ func TestWatchResumesFromLastEventIDHeader(t *testing.T) {
 }
 
 func TestStreamAsNDJSON(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	set(t, s.client, "a", "1")
 	lines := s.lines("/v1/watch/state?initial=true", "Accept", ndjson)
@@ -217,6 +224,7 @@ func (l *wireLines) take(n int) []string {
 }
 
 func TestSlowReaderGetsGapAndFreshSnapshot(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	require.Equal(t, EventSynced, events.one().Kind)
@@ -250,6 +258,7 @@ func TestSlowReaderGetsGapAndFreshSnapshot(t *testing.T) {
 }
 
 func TestErrorOfTheNodeEndsTheStream(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	events := read(t, s.client.WatchMembers(t.Context()))
@@ -272,6 +281,7 @@ func TestErrorOfTheNodeEndsTheStream(t *testing.T) {
 }
 
 func TestSlowReaderOfMemberEventsGetsGap(t *testing.T) {
+	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
 	lines := s.lines("/v1/events", "Accept", eventStream)
@@ -281,6 +291,7 @@ func TestSlowReaderOfMemberEventsGetsGap(t *testing.T) {
 }
 
 func TestWatchOfUnknownTopicOrJobReturnsAnError(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	for _, err := range s.client.WithTopic("none").WatchState(t.Context(), WatchOptions{}) {
 		require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
@@ -291,6 +302,7 @@ func TestWatchOfUnknownTopicOrJobReturnsAnError(t *testing.T) {
 }
 
 func TestStreamEndsWhenClientCancels(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -305,14 +317,16 @@ func TestStreamEndsWhenClientCancels(t *testing.T) {
 }
 
 func TestHEADRequestForAStreamReturnsOnlyHeaders(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	a := s.raw("HEAD", "/v1/watch/state", "")
 	require.Equal(t, http.StatusOK, a.status)
-	require.Equal(t, eventStream, a.header.Get("Content-Type"))
+	require.Equal(t, eventStream+"; charset=utf-8", a.header.Get("Content-Type"))
 	require.Empty(t, a.body)
 }
 
 func TestStreamEndsWhenServerStops(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	require.Equal(t, EventSynced, events.one().Kind)
@@ -364,6 +378,7 @@ func inMemory(t *testing.T, ctx context.Context, n Node, path string) (*recorder
 }
 
 func TestQuietStreamPingsEvery15Seconds(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		n := newFakeNode()
@@ -384,6 +399,7 @@ func TestQuietStreamPingsEvery15Seconds(t *testing.T) {
 }
 
 func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
 		jobs := n.jobs["main"]
@@ -420,6 +436,7 @@ func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
 }
 
 func TestWatchWaitsForJobJustSubmittedOnAnotherNode(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
 		jobs := n.jobs["main"]
@@ -459,6 +476,7 @@ type nodeWithFailingJobs struct{ *fakeNode }
 func (n nodeWithFailingJobs) Work(string) (Jobs, error) { return failingJobs{n.jobs["main"]}, nil }
 
 func TestJobWatchSendsTheNewestProgressBeforeAnError(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := nodeWithFailingJobs{newFakeNode()}
 		id, err := n.jobs["main"].Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
@@ -475,6 +493,7 @@ func TestJobWatchSendsTheNewestProgressBeforeAnError(t *testing.T) {
 }
 
 func TestReadEventsFollowsTheSSEStandard(t *testing.T) {
+	t.Parallel()
 	text := ": comment\n\nevent: a\ndata: 1\ndata:2\nid: 7\n\ndata: x\n\nid: 8\n\nevent:b\nretry: 5\nfoo: bar\ndata:  y\n\ndata: cut off"
 	var got []string
 	for e, err := range apiclient.ReadEvents(strings.NewReader(text)) {

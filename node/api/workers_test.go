@@ -15,6 +15,7 @@ import (
 func ownerText(id nonce.ID) string { return replica.PeerOf(gossipstate.ID(id)).String() }
 
 func TestWaitingJobNamesTheSubmitterToTrust(t *testing.T) {
+	t.Parallel()
 	s := serve(t, newFakeNode())
 	jobs := s.node.jobs["main"]
 	id, err := jobs.Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
@@ -36,6 +37,7 @@ func TestWaitingJobNamesTheSubmitterToTrust(t *testing.T) {
 }
 
 func TestWorkersAreSummedOverJobs(t *testing.T) {
+	t.Parallel()
 	busy, cheater, gone, idle := nonce.ID{1}, nonce.ID{2}, nonce.ID{3}, nonce.ID{4}
 	got := whitebox.SumByWorker([]nonce.Contribution{
 		{Worker: busy, Accepted: 2, Shares: 30, Excluded: nonce.Paused},

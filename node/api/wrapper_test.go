@@ -53,7 +53,7 @@ func serveNode(t *testing.T, n Node) func(method, path, body string) answer {
 		require.NoError(t, err)
 		defer response.Body.Close()
 		var text []byte
-		if response.Header.Get("Content-Type") != eventStream {
+		if !strings.HasPrefix(response.Header.Get("Content-Type"), eventStream) {
 			text, err = io.ReadAll(response.Body)
 			require.NoError(t, err)
 		}
@@ -62,6 +62,7 @@ func serveNode(t *testing.T, n Node) func(method, path, body string) answer {
 }
 
 func TestWrappedNodeGetsEveryRoute(t *testing.T) {
+	t.Parallel()
 	n, _, _ := realNode(t)
 	direct, wrapped := serveNode(t, Of(n)), serveNode(t, wrapper{wrapper{Of(n)}})
 	for _, write := range [][3]string{
@@ -93,6 +94,7 @@ func TestWrappedNodeGetsEveryRoute(t *testing.T) {
 }
 
 func TestIndependentNodeExplainsMissingRoutes(t *testing.T) {
+	t.Parallel()
 	e := serve(t, newFakeNode()).raw("GET", "/v1/rings", "").problem(t)
 	require.Equal(t, node.CodeNotFound, e.Code)
 	require.Contains(t, e.Hint, "api.Of")

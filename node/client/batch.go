@@ -39,8 +39,8 @@ type txnSet struct {
 
 // Apply writes all of a batch or nothing.
 func (c *Client) Apply(ctx context.Context, b Batch, o WriteOptions) error {
-	if o.IfVersion != nil {
-		return newError(apiclient.CodeBadUsage, nil, "WriteOptions.IfVersion does not apply to a batch", "use Batch.If")
+	if o.IfVersion != nil || o.IfMatch != "" {
+		return newError(apiclient.CodeBadUsage, nil, "WriteOptions.IfVersion and IfMatch do not apply to a batch", "use Batch.If")
 	}
 	t := txn{Delete: b.Delete}
 	conditioned, set := slices.Sorted(maps.Keys(b.If)), slices.Sorted(maps.Keys(b.Set))

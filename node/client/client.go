@@ -37,8 +37,7 @@ type Config struct {
 	Topic string // of keys and events; "": the node's first topic
 
 	// RequireCurrent makes Get and List fail with the code syncing, cut-off or not-admitted unless the node is current.
-	// It has no effect on a node that is older than 0.4. From 0.5 on, Watch also waits with its first item until
-	// the node has been current since it started.
+	// Watch also waits with its first item until the node has been current since it started.
 	RequireCurrent bool
 	// UserKeys makes List and Watch leave out the keys in which p2pnode keeps its jobs, unless the prefix begins with work/.
 	// Those of services and events, under ~/.p2pnode/, are always left out unless the prefix asks for them.

@@ -73,7 +73,7 @@ func (c *Client) contact(ctx context.Context) (Contact, error) {
 		}
 	}
 	return "", newError("unknown-topic", nil, fmt.Sprintf("the node has no contact state for the topic %q", c.cfg.Topic),
-		"join it with 'p2pnode topics join', or upgrade a node that is older than 0.4")
+		"join it with 'p2pnode topics join'")
 }
 
 func staleError(state string) error {

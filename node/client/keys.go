@@ -16,7 +16,8 @@ import (
 type Entry struct {
 	Key     string    `json:"key"`
 	Value   []byte    `json:"value"`
-	Version uint64    `json:"version,string"` // for a conditional write
+	Version uint64    `json:"version,string"` // concurrent writes can have the same one
+	ETag    string    `json:"etag"`           // names this write, for WriteOptions.IfMatch
 	Owner   string    `json:"owner"`          // peer ID; several owners can each have a key that begins with ~/
 	Expires time.Time `json:"expires"`        // zero: never
 }
@@ -27,6 +28,9 @@ type WriteOptions struct {
 	// IfVersion is the version that the key must have in the node's own copy, or 0 if it must be absent. Otherwise the
 	// write fails with the code version-conflict. A Batch has its own conditions instead.
 	IfVersion *uint64
+	// IfMatch, unless empty, is the Entry.ETag of the write that the key must hold. Unlike IfVersion, which it excludes, it
+	// also fails if a concurrent write with the same version has won.
+	IfMatch string
 	// Wait is the number of other live holders of the topic that must receive the write, or "all". After 10 s the call
 	// fails with the code not-seen, but the write is kept.
 	Wait string
@@ -51,7 +55,7 @@ func (c *Client) Delete(ctx context.Context, key string, o WriteOptions) error {
 
 func (c *Client) callKey(ctx context.Context, method, key string, value []byte, o WriteOptions) (e Entry, err error) {
 	err = c.call(ctx, request{
-		method: method, path: apiclient.KeyPath("/v1/state/", key), body: value, ifVersion: o.IfVersion,
+		method: method, path: apiclient.KeyPath("/v1/state/", key), body: value, ifVersion: o.IfVersion, ifMatch: o.IfMatch,
 		query: c.params("ttl", apiclient.DurationParam(o.TTL), "wait", o.Wait),
 	}, &e)
 	return e, err

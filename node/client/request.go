@@ -17,6 +17,7 @@ type request struct {
 	body         []byte
 	json         any // the body, if not nil
 	ifVersion    *uint64
+	ifMatch      string
 }
 
 // page is a response with a list.
@@ -60,7 +61,9 @@ func (r request) send(ctx context.Context, conn *apiclient.Conn, result any) (er
 	if r.json != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	apiclient.SetCondition(req, r.ifVersion)
+	if err := apiclient.SetCondition(req, r.ifVersion, r.ifMatch); err != nil {
+		return err
+	}
 	var body bytes.Buffer
 	if err := conn.RoundTrip(&body, req); err != nil || result == nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 )
 
 // batchTimeout bounds the time for which one batch is retried across leaders.

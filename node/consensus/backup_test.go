@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 )
 
 // savedLog returns the backup of a group to which 40 large records were sent, and the records that it holds.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 

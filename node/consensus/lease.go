@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 

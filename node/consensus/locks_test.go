@@ -15,9 +15,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/grouptest"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 )
 
 // machine implements group.StateMachine.

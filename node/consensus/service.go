@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
+	"github.com/p2pnode/p2pnode/node/internal/fsm"
 )
 
 // service has a voter's side (machine.go, serve.go, lead.go) and a client's side (mirror.go, locks.go, append.go, read.go).

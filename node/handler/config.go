@@ -23,10 +23,10 @@ import (
 
 // Limits of the configuration. All are guesses.
 const (
-	// MaxHandlers is the number of handlers that a node can have.
-	MaxHandlers = 32
-	// DefaultTimeout is how long a program may run unless Config.Timeout is set.
-	DefaultTimeout = 30 * time.Second
+	// maxHandlers is the number of handlers that a node can have.
+	maxHandlers = 32
+	// defaultTimeout is how long a program may run unless Config.Timeout is set.
+	defaultTimeout = 30 * time.Second
 
 	minTimeout = 100 * time.Millisecond
 	maxTimeout = 24 * time.Hour
@@ -89,8 +89,8 @@ type Fault struct {
 
 // Check returns every invalid setting of a node's handlers. topics are the node's state topics, and trusted is Options.Trusted.
 func Check(all []Config, topics []string, trusted bool) (faults []Fault) {
-	if len(all) > MaxHandlers {
-		return []Fault{{"handler", fmt.Sprintf("%d tables", len(all)), fmt.Sprintf("a node can have at most %d handlers", MaxHandlers)}}
+	if len(all) > maxHandlers {
+		return []Fault{{"handler", fmt.Sprintf("%d tables", len(all)), fmt.Sprintf("a node can have at most %d handlers", maxHandlers)}}
 	}
 	for i, c := range all {
 		require := func(ok bool, key, value, want string) {

@@ -97,7 +97,7 @@ type settings struct {
 
 // newHandler returns the handler of a valid Config.
 func newHandler(c Config, o Options) *handler {
-	c.Name, c.Timeout, c.Command, c.From = c.name(), cmp.Or(c.Timeout, DefaultTimeout), slices.Clone(c.Command), slices.Clone(c.From)
+	c.Name, c.Timeout, c.Command, c.From = c.name(), cmp.Or(c.Timeout, defaultTimeout), slices.Clone(c.Command), slices.Clone(c.From)
 	if kind, _ := c.trigger(); kind == onBroadcast || kind == onState {
 		c.Topic = cmp.Or(c.Topic, o.Topics[0])
 	}

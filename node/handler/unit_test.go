@@ -21,7 +21,7 @@ func TestCheckNamesTheInvalidKey(t *testing.T) {
 		require.Empty(t, Check(on(s), []string{"main"}, true), s)
 	}
 	for field, cases := range map[string][][]Config{
-		"handler":         {make([]Config, MaxHandlers+1)},
+		"handler":         {make([]Config, maxHandlers+1)},
 		"handler[1].on":   {on(""), on("state"), on("event:a"), on("broadcast:"), on("query:*"), on("query:ping"), on("state:a/*"), on("state:~/.p2pnode/ev")},
 		"handler[2].on":   {append(on("query:a"), on("query:a")...)},
 		"handler[1].name": {valid(func(c *Config) { c.Name = "a\x1b" })},

@@ -70,14 +70,14 @@ func number(text, want string) (*big.Rat, error) {
 	return n.Mul(n, big.NewRat(factor, 1)), nil
 }
 
-// Integer is the constraint of Int.
-type Integer interface {
+// integer is the constraint of Int.
+type integer interface {
 	~int | ~int32 | ~int64 | ~uint | ~uint32 | ~uint64
 }
 
 // Int parses a whole number that fits T: 1000, 1_000, 1 000, 1e3, 0x3e8, 2^10, 2^32-1, or a number with one of the suffixes k, M,
 // G, T (powers of 1000) and Ki, Mi, Gi, Ti (powers of 1024). Leading zeros do not mean octal.
-func Int[T Integer](text string) (T, error) {
+func Int[T integer](text string) (T, error) {
 	const want = "must be a whole number, such as 1000, 1e9, 2^32, 0xffff or 4Ki"
 	n, err := number(text, want)
 	switch {
@@ -91,7 +91,7 @@ func Int[T Integer](text string) (T, error) {
 	return fit[T](n.Num())
 }
 
-func fit[T Integer](n *big.Int) (T, error) {
+func fit[T integer](n *big.Int) (T, error) {
 	if v := T(n.Uint64()); n.IsUint64() && v >= 0 && uint64(v) == n.Uint64() {
 		return v, nil
 	}

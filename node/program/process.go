@@ -4,7 +4,6 @@ package program
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +26,7 @@ type process struct {
 	main    *os.Process
 	tree    tree
 	streams streams
+	untie   func() // undoes the tether
 
 	exited        chan struct{} // closed when result is set
 	result        error
@@ -38,14 +38,13 @@ type process struct {
 }
 
 // start starts a program. The goroutine must be locked to its thread.
-func start(s *Spec) (*process, error) {
+func start(s *Spec, marker string) (*process, error) {
 	if !Valid(s.Command) {
 		return nil, errors.New("the command is empty or contains a NUL byte")
 	}
-	marker := envRunID + "=" + rand.Text()
 	cmd := exec.Command(s.Command[0], s.Command[1:]...)
 	cmd.Dir, cmd.Env = s.Dir, slices.Concat(inheritedEnv(), s.Env, []string{marker})
-	p := &process{spec: s, exited: make(chan struct{})}
+	p := &process{spec: s, exited: make(chan struct{}), untie: func() {}}
 	err := p.streams.connect(cmd, s)
 	if err == nil {
 		err = p.tree.start(cmd, s, marker)
@@ -55,6 +54,9 @@ func start(s *Spec) (*process, error) {
 		return nil, err
 	}
 	p.main = cmd.Process
+	if s.endsWithCaller() {
+		p.untie = tether(p.main.Pid)
+	}
 	go func() {
 		defer close(p.exited)
 		p.result = resultOf(p.tree.wait(p.main))
@@ -97,7 +99,7 @@ func (p *process) supervise(ctx context.Context) error {
 		p.streams.finish(lateOutput)
 	} else if !p.streams.finish(p.spec.Grace) {
 		p.stop()
-		return ErrLeftOpen
+		return errLeftOpen
 	}
 	return err
 }
@@ -111,7 +113,8 @@ func (p *process) await(ctx context.Context) error {
 		case <-p.exited:
 			return p.result
 		case <-ctx.Done():
-			if p.hasExited() {
+			if p.hasExited() || p.tree.rootEnded() { // after a stall of this process, the status may not be collected yet
+				<-p.exited
 				return p.result
 			}
 			return ErrInterrupted

@@ -23,6 +23,8 @@ type tree struct {
 	// known holds true for descendants that were found before, and may have lost their parent since. It holds false for the
 	// children that a subreaper had before the run, as after "helper & exec p2pnode".
 	known map[identity]bool
+	// otherGroups are the process groups from before the run. A subreaper also inherits the orphans of such a helper.
+	otherGroups map[int]bool
 }
 
 // identity distinguishes processes that have had the same ID.
@@ -32,7 +34,7 @@ type identity struct {
 }
 
 func (t *tree) start(cmd *exec.Cmd, s *Spec, marker string) error {
-	*t = tree{marker: []byte(marker + "\x00"), subreaper: s.Subreaper, known: map[identity]bool{}}
+	*t = tree{marker: []byte(marker + "\x00"), subreaper: s.Subreaper, known: map[identity]bool{}, otherGroups: map[int]bool{}}
 	// A session also holds descendants that make their own groups. A subreaper finds those anyway, and keeps the terminal.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: !s.Foreground && !s.Subreaper, Setpgid: !s.Foreground && s.Subreaper}
 	if !s.Outlive {
@@ -42,7 +44,7 @@ func (t *tree) start(cmd *exec.Cmd, s *Spec, marker string) error {
 	if t.subreaper = s.Subreaper && unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil; t.subreaper && hasChildren() {
 		earlier, _ := listProcesses()
 		for _, p := range earlier {
-			t.known[p.identity] = false
+			t.known[p.identity], t.otherGroups[p.group] = false, true
 		}
 	}
 	var blocked unix.Sigset_t
@@ -66,6 +68,13 @@ func (t *tree) wait(p *os.Process) (syscall.WaitStatus, error) {
 	status, err := reapUntil(p.Pid)
 	go reapUntil(0)
 	return status, err
+}
+
+// rootEnded reports whether the program has ended, even if wait has not returned yet.
+func (t *tree) rootEnded() bool {
+	var info unix.Siginfo
+	err := unix.Waitid(unix.P_PID, t.root.pid, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
+	return err == unix.ECHILD || err == nil && info.Signo != 0
 }
 
 func reapUntil(pid int) (status syscall.WaitStatus, err error) {
@@ -118,7 +127,8 @@ func (t *tree) includes(p procStat) bool {
 	if included, ok := t.known[p.identity]; ok || p.started < t.root.started {
 		return included
 	}
-	if p.group == t.root.pid || p.session == t.root.pid || t.subreaper && p.parent == os.Getpid() {
+	inherited := t.subreaper && p.parent == os.Getpid() && !t.otherGroups[p.group]
+	if p.group == t.root.pid || p.session == t.root.pid || inherited {
 		return true
 	}
 	environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid))

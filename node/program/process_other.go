@@ -18,6 +18,8 @@ func (tree) start(cmd *exec.Cmd, s *Spec, _ string) error {
 
 func (tree) wait(p *os.Process) (syscall.WaitStatus, error) { return waitFor(p) }
 
+func (tree) rootEnded() bool { return false }
+
 func (tree) descendants(bool) (all []descendant, complete bool) { return nil, false }
 
 // ignoredMask adds nothing to what package signal knows.

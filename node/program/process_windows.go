@@ -14,6 +14,8 @@ func (tree) start(cmd *exec.Cmd, _ *Spec, _ string) error { return cmd.Start() }
 
 func (tree) wait(p *os.Process) (syscall.WaitStatus, error) { return waitFor(p) }
 
+func (tree) rootEnded() bool { return false }
+
 func (p *process) send(sig syscall.Signal) {
 	if isStop(sig) {
 		_ = p.main.Kill()

@@ -7,11 +7,14 @@
 //
 // Unless Spec.Subreaper is set, Run is safe for concurrent use in any process: it starts no helper, waits for no other child and
 // leaves the caller's handling of signals as it was.
+//
+// Not a supported API: it may change in any release.
 package program
 
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +36,7 @@ var (
 	ErrTimedOut    = errors.New("did not finish in time")
 	ErrNotStarted  = errors.New("could not be started") // the run never began, so it is safe to repeat
 	ErrTooLarge    = errors.New("wrote too much to standard output")
-	ErrLeftOpen    = errors.New("left a process behind that keeps its output open")
+	errLeftOpen    = errors.New("left a process behind that keeps its output open")
 )
 
 // ExitError means that a program ran and failed.
@@ -78,15 +81,18 @@ type Spec struct {
 	Stdout, Stderr io.Writer
 	// MaxOutput is the limit on standard output, in bytes. If it is 0, standard output goes to the log like standard error.
 	MaxOutput int
-	// WholeOutput makes the run fail with ErrLeftOpen, and stops the descendants, if one of them keeps standard output open for Grace
+	// WholeOutput makes the run fail with errLeftOpen, and stops the descendants, if one of them keeps standard output open for Grace
 	// after the program has exited. Otherwise late output is discarded.
 	WholeOutput bool
 	// FailedOutput makes Run return the standard output of a run that fails too, as far as MaxOutput allows.
 	FailedOutput bool
 	// SuccessCodes are the exit statuses besides 0 with which a run succeeds.
 	SuccessCodes []int
-	// Outlive lets the program survive the death of the caller. Otherwise Linux kills it then, but not its descendants.
+	// Outlive lets the program survive the death of the caller. Otherwise Linux kills it then and, without Foreground and Subreaper,
+	// its process group.
 	Outlive bool
+	// Ledger, if set, lists the run, so that the caller's successor can kill the descendants that have left that group.
+	Ledger *Ledger
 	// Foreground keeps the program in the caller's process group, so that it can use the terminal.
 	Foreground bool
 
@@ -104,6 +110,9 @@ type Spec struct {
 	// to run this program.
 	Subreaper bool
 }
+
+// endsWithCaller reports whether the program has a process group that must not outlive the caller. A subreaper has a guard for that.
+func (s *Spec) endsWithCaller() bool { return !s.Outlive && !s.Foreground && !s.Subreaper }
 
 // Run runs a program until it exits, its time is up or ctx ends. In the last two cases it stops the program and its descendants, and
 // waits for them. It returns the standard output of a program that succeeded. log is the last 1 KiB of what the program wrote
@@ -127,10 +136,13 @@ func Run(ctx context.Context, s Spec) (output []byte, log string, err error) {
 
 	runtime.LockOSThread() // Linux sends the parent-death signal when the thread that started the program ends
 	defer runtime.UnlockOSThread()
-	p, err := start(&s)
+	marker := envRunID + "=" + rand.Text()
+	defer s.Ledger.enter(marker)()
+	p, err := start(&s, marker)
 	if err != nil {
 		return nil, err.Error(), ErrNotStarted
 	}
+	defer p.untie()
 	err = p.supervise(ctx)
 	if exit, ok := errors.AsType[*ExitError](err); ok && exit.Code == 128+int(syscall.SIGTERM) {
 		select {

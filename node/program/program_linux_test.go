@@ -112,5 +112,5 @@ func TestRunDistinguishesFailures(t *testing.T) {
 	s := shell(t, "sleep 100 &")
 	s.WholeOutput, s.Grace = true, 20*time.Millisecond
 	_, _, err = Run(t.Context(), s)
-	require.ErrorIs(t, err, ErrLeftOpen)
+	require.ErrorIs(t, err, errLeftOpen)
 }

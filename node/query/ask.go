@@ -36,7 +36,7 @@ type Options struct {
 	// Peers, unless it is nil, replaces the live members as the candidates. They are asked whatever their status, but a query waits
 	// only 2 s for a member that is dead or has left.
 	Peers []peer.ID
-	// Timeout is 1 ms to MaxTimeout, or 0 for DefaultTimeout. Targets that have not answered by then get the reason Timeout.
+	// Timeout is 1 ms to maxTimeout, or 0 for DefaultTimeout. Targets that have not answered by then get the reason Timeout.
 	Timeout time.Duration
 }
 
@@ -45,8 +45,8 @@ func Check(name string, payload []byte, o Options) error {
 	switch {
 	case len(payload) > MaxPayload:
 		return fmt.Errorf("%w: the payload has %d bytes; the limit is %d", ErrInvalid, len(payload), MaxPayload)
-	case o.Timeout != 0 && o.Timeout < time.Millisecond || o.Timeout > MaxTimeout:
-		return fmt.Errorf("%w: the timeout is %s; it must be between 1ms and %s", ErrInvalid, o.Timeout, MaxTimeout)
+	case o.Timeout != 0 && o.Timeout < time.Millisecond || o.Timeout > maxTimeout:
+		return fmt.Errorf("%w: the timeout is %s; it must be between 1ms and %s", ErrInvalid, o.Timeout, maxTimeout)
 	}
 	return gossipstate.CheckName("query", name)
 }
@@ -118,7 +118,7 @@ func (s *Service) abandonGone(ctx context.Context, waiting map[peer.ID]context.C
 
 func live(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }
 
-// Ask asks one peer, which may be this node. It waits until the deadline of ctx, but at most MaxTimeout, or for DefaultTimeout if ctx has
+// Ask asks one peer, which may be this node. It waits until the deadline of ctx, but at most maxTimeout, or for DefaultTimeout if ctx has
 // no deadline. The error is that of Check; every other failure is reported in Answer.Reason.
 func (s *Service) Ask(ctx context.Context, target peer.ID, name string, payload []byte) (Answer, error) {
 	if err := Check(name, payload, Options{}); err != nil {
@@ -126,7 +126,7 @@ func (s *Service) Ask(ctx context.Context, target peer.ID, name string, payload 
 	}
 	var timeout time.Duration
 	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(time.Until(deadline), MaxTimeout)
+		timeout = min(time.Until(deadline), maxTimeout)
 	}
 	q := s.begin(name, payload, timeout)
 	ctx, cancel := context.WithDeadline(ctx, q.deadline)

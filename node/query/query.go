@@ -30,8 +30,8 @@ const (
 	MaxPayload = 16 << 10
 	// DefaultTimeout is how long a query waits for answers unless Options.Timeout is set (guess).
 	DefaultTimeout = 15 * time.Second
-	// MaxTimeout is the longest Options.Timeout.
-	MaxTimeout = 5 * time.Minute
+	// maxTimeout is the longest Options.Timeout.
+	maxTimeout = 5 * time.Minute
 
 	// Ping is the name of a built-in query that every node answers with "pong".
 	Ping = "ping"

@@ -147,11 +147,11 @@ func TestQueryDoesNotWaitNeedlessly(t *testing.T) {
 		require.Equal(t, []string{"n0", "n2", "n4"}, slices.Sorted(maps.Keys(even)))
 
 		c.kill(c.nodes[5], true)
-		got := c.query(Ping, nil, Options{Timeout: MaxTimeout})
+		got := c.query(Ping, nil, Options{Timeout: maxTimeout})
 		require.Len(t, got, 6)
 		require.Equal(t, Unreachable, got["n5"].Reason)
 		require.Less(t, got["n5"].Elapsed, time.Minute, "the failure detector ends the wait")
-		got = c.query(Ping, nil, Options{Peers: []peer.ID{c.nodes[5].id}, Timeout: MaxTimeout})
+		got = c.query(Ping, nil, Options{Peers: []peer.ID{c.nodes[5].id}, Timeout: maxTimeout})
 		require.Equal(t, Unreachable, got["n5"].Reason)
 		require.LessOrEqual(t, got["n5"].Elapsed, reviewEvery)
 	})
@@ -239,9 +239,9 @@ func TestResultGoesOnlyToItsAsker(t *testing.T) {
 }
 
 func TestCheckRefusesInputOverALimit(t *testing.T) {
-	require.NoError(t, Check("a", make([]byte, MaxPayload), Options{Timeout: MaxTimeout}))
+	require.NoError(t, Check("a", make([]byte, MaxPayload), Options{Timeout: maxTimeout}))
 	require.ErrorIs(t, Check("a", make([]byte, MaxPayload+1), Options{}), ErrInvalid)
-	require.ErrorIs(t, Check("a", nil, Options{Timeout: MaxTimeout + 1}), ErrInvalid)
+	require.ErrorIs(t, Check("a", nil, Options{Timeout: maxTimeout + 1}), ErrInvalid)
 	require.ErrorIs(t, Check("a", nil, Options{Timeout: -1}), ErrInvalid)
 	require.ErrorAs(t, Check("A", nil, Options{}), new(*gossipstate.NameError))
 }

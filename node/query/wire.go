@@ -65,7 +65,7 @@ func readRequest(from io.Reader) (request, error) {
 	r := request{kind: h[0], id: binary.BigEndian.Uint64(h[1:]), timeout: time.Duration(binary.BigEndian.Uint32(h[9:])) * time.Millisecond}
 	name, payload := int(h[13]), int(binary.BigEndian.Uint16(h[14:]))
 	switch {
-	case r.timeout == 0 || r.timeout > MaxTimeout:
+	case r.timeout == 0 || r.timeout > maxTimeout:
 		return request{}, fmt.Errorf("%w: timeout %s", errMalformed, r.timeout)
 	case r.kind == kindCollect && name+payload == 0:
 		return r, nil

@@ -15,4 +15,6 @@
 // costs two more blocks instead of three. On amd64, generated assembly also skips the rounds that do not depend on the nonce, hashes
 // several nonces at once, and stops as soon as the most significant word of the hash is known. See Implementation. The build tag purego
 // leaves the assembly out.
+//
+// Not a supported API: it may change in any release.
 package sha256d

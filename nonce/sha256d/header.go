@@ -34,8 +34,8 @@ func NewHeader(b []byte) (Header, error) {
 	return Header(b[:headerSize]), nil
 }
 
-// Bits returns the header's target in compact form.
-func (h *Header) Bits() uint32 { return binary.LittleEndian.Uint32(h[72:]) }
+// bits returns the header's target in compact form.
+func (h *Header) bits() uint32 { return binary.LittleEndian.Uint32(h[72:]) }
 
 // Target decodes a compact target: mantissa (low 3 bytes) x 256^(exponent (high byte) - 3). As in Bitcoin, a target that is negative,
 // zero or above 2^256-1 is an error.

@@ -73,14 +73,14 @@ func (k *Kernel) Verify(n uint64) (h nonce.Hash, ok bool) {
 	if n > math.MaxUint32 {
 		return nonce.Hash{}, false
 	}
-	return Verify(k.header, uint32(n), k.target)
+	return verify(k.header, uint32(n), k.target)
 }
 
 // Rate returns the assumed number of nonces that one thread tries per second.
 func (k *Kernel) Rate() float64 { return rate }
 
-// Verify returns the hash of header with nonce n and whether it meets target. It does not use the midstate optimization.
-func Verify(header Header, n uint32, target nonce.Target) (h nonce.Hash, ok bool) {
+// verify returns the hash of header with nonce n and whether it meets target. It does not use the midstate optimization.
+func verify(header Header, n uint32, target nonce.Target) (h nonce.Hash, ok bool) {
 	var full [fullSize]byte
 	copy(full[:], header[:])
 	binary.LittleEndian.PutUint32(full[headerSize:], n)

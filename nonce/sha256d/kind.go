@@ -25,7 +25,7 @@ func (k Kind) Complete(j *nonce.Job) error {
 		return err
 	}
 	if j.Target == (nonce.Target{}) {
-		if j.Target, err = Target(header.Bits()); err != nil {
+		if j.Target, err = Target(header.bits()); err != nil {
 			return err
 		}
 	}

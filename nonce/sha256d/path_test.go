@@ -62,7 +62,7 @@ func TestEveryPathAgreesWithVerify(t *testing.T) {
 
 			var want []nonce.Result
 			for n := r.Start; n < min(r.End, nonceEnd); n++ {
-				if hash, ok := Verify(header, uint32(n), target); ok {
+				if hash, ok := verify(header, uint32(n), target); ok {
 					want = append(want, nonce.Result{Nonce: n, Hash: hash})
 				}
 			}
@@ -78,7 +78,7 @@ func TestEveryPathIsExactAtTheTarget(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) {
 			header, n := drawHeader(t), rapid.Uint64Range(16, nonceEnd-1).Draw(t, "nonce")
 			r := nonce.Range{Start: n - rapid.Uint64Range(0, 16).Draw(t, "before"), End: n + 16}
-			hash, _ := Verify(header, uint32(n), nonce.Target{})
+			hash, _ := verify(header, uint32(n), nonce.Target{})
 			hit, target := nonce.Result{Nonce: n, Hash: hash}, targetOf(hash)
 			require.Contains(t, p.kernel(header, target).hits(r), hit)
 

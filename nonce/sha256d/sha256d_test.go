@@ -58,7 +58,7 @@ func mustHeader(t testing.TB, text string) Header {
 }
 
 func mustTarget(t testing.TB, h Header) nonce.Target {
-	target, err := Target(h.Bits())
+	target, err := Target(h.bits())
 	require.NoError(t, err)
 	return target
 }
@@ -285,7 +285,7 @@ func BenchmarkScan(b *testing.B) {
 	}{
 		{"naive", func() {
 			for n := range uint32(slice) {
-				Verify(header, n, target)
+				verify(header, n, target)
 			}
 		}},
 		{"midstate", func() { NewKernel(header, target).Scan(nonce.Range{Start: 0, End: slice}) }},

@@ -42,7 +42,7 @@ func TestThousandAttachedJobsLeaveNoState(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 2)
 		ordinary := submit(t, peers[0], sleepJob(nonce.All))
-		require.NoError(t, peers[0].Cancel(t.Context(), ordinary))
+		deleteDefinition(t, peers[0], ordinary)
 		for i := range 1000 {
 			attachFor(t, peers[0], time.Duration(1+i%4*100)*time.Millisecond, barrenJob(i))
 			require.LessOrEqual(t, len(n.keys(peers[1].cfg.Self)), 6)

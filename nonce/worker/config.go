@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,6 +39,10 @@ const (
 type Config struct {
 	// Self is the owner of this node's keys. Required.
 	Self nonce.ID
+
+	// Key is the private key of Self. It encrypts the standard error of failed runs between a worker and a submitter. If it is
+	// nil, this node publishes none, and reads none.
+	Key ed25519.PrivateKey
 
 	// Enabled makes this node scan cells. A disabled pool still submits, cancels and verifies jobs, and reports their progress.
 	Enabled bool

@@ -115,7 +115,7 @@ func TestFailedJobStaysFailed(t *testing.T) {
 		id := submit(t, client, sleepJob(nonce.All))
 		lease := nonce.Key{Job: id, Part: nonce.PartLease}.String()
 		for w := byte(1); w <= 3; w++ {
-			dead := &node{network: n, self: nonce.ID{0: w, 31: 1}}
+			dead := &node{network: n, self: idOf(w)}
 			require.NoError(t, dead.Put(context.Background(), Write{Key: lease, Value: nonce.EncodeLease(nonce.Lease{Cells: nonce.Single(7)})}))
 		}
 		peers := n.startAll(t, 3)

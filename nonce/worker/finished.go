@@ -20,8 +20,8 @@ const (
 	jobBytes             = 768 // of a job's other keys, without the payload. Guess
 )
 
-// Reclaimer is a State that can delete keys of this node when a write would otherwise exceed the quota. Implementing it is optional.
-type Reclaimer interface {
+// reclaimer is a State that can delete keys of this node when a write would otherwise exceed the quota. Implementing it is optional.
+type reclaimer interface {
 	// SetExpendable replaces the list of key prefixes that may be deleted. The keys under one prefix must be deleted together, and
 	// earlier prefixes first. An error means that the State has stopped.
 	SetExpendable(ctx context.Context, prefixes []string) error
@@ -82,7 +82,7 @@ func (l *loop) offerFinished(finished []nonce.JobID) {
 }
 
 // passOffers hands the lists of offerFinished to the State, so that the loop never waits for it.
-func (l *loop) passOffers(ctx context.Context, state Reclaimer) {
+func (l *loop) passOffers(ctx context.Context, state reclaimer) {
 	for {
 		select {
 		case <-ctx.Done():

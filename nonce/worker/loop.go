@@ -81,6 +81,7 @@ func newLoop(p *Pool) *loop {
 func (l *loop) run(ctx context.Context) {
 	timer := time.NewTimer(math.MaxInt64)
 	defer timer.Stop()
+	defer l.endDrains()
 	for {
 		l.adjustStaff(ctx)
 		select {
@@ -105,6 +106,7 @@ func (l *loop) run(ctx context.Context) {
 		now := time.Now()
 		l.plan(now)
 		l.startRuns(now)
+		l.reportIdle()
 		l.tell()
 		l.flush(now)
 		timer.Reset(l.idleFor(now))
@@ -414,6 +416,9 @@ func (l *loop) progress(id nonce.JobID) (nonce.Progress, bool) {
 	p, ok := l.board.Progress(id, l.cfg.Workers(), now)
 	if p.Waiting.Cause == nonce.NoWorkers && l.cfg.Enabled && !l.leaving {
 		p.Waiting = nonce.Waiting{} // this node has just started and is about to be listed as a worker
+	}
+	if p.Exec.Sealed != "" {
+		p.Exec.Stderr = l.cfg.opener(p.Submitter)(p.Exec.Sealed, p.Exec.ErrorBy)
 	}
 	if o := l.own[id]; o != nil {
 		p.Rate = o.meter.rate(now)

@@ -68,7 +68,8 @@ func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 	}
 }
 
-// recordEnd drafts the outcome of a job of this node that has no end record. A failed job must have looked so for failureGrace.
+// recordEnd drafts the outcome of a job of this node that has no end record. A failed job must have looked so for failureGrace. The
+// record of a canceled job waits as long before it is renewed, so that it takes the last reports of all workers at once.
 func (l *loop) recordEnd(id nonce.JobID, state nonce.State, now time.Time) {
 	_, submitter, _ := l.board.Job(id)
 	switch {
@@ -76,7 +77,7 @@ func (l *loop) recordEnd(id nonce.JobID, state nonce.State, now time.Time) {
 		if o := l.own[id]; o != nil {
 			o.recordDue = time.Time{}
 		}
-	case l.ownOf(id).recordDue.IsZero() && state == nonce.Failed:
+	case l.ownOf(id).recordDue.IsZero() && (state == nonce.Failed || state == nonce.Canceled):
 		l.own[id].recordDue = now.Add(failureGrace)
 	case !now.Before(l.own[id].recordDue):
 		l.own[id].recordDue = now.Add(draftRetry)
@@ -88,13 +89,29 @@ func (l *loop) recordEnd(id nonce.JobID, state nonce.State, now time.Time) {
 func (l *loop) draftWithout(id nonce.JobID, c Change, delay time.Duration, now time.Time) {
 	workers := l.cfg.Workers()
 	pages, partial := l.board.PartialOutcome(id, l.cfg.Self, c.Owner, workers, now)
-	if c.Revoked && (partial || l.board.State(id, workers, now) == nonce.Running) {
+	_, submitter, defined := l.board.Job(id)
+	standalone := defined && c.Owner == submitter
+	if goesOn := partial || l.board.State(id, workers, now) == nonce.Running && !standalone; c.Revoked && goesOn {
 		return
 	}
-	if _, submitter, defined := l.board.Job(id); !partial {
-		pages = l.board.Outcome(id, defined && c.Owner == submitter, workers, now)
+	if !partial {
+		pages = l.board.Outcome(id, standalone, workers, now)
 	}
 	l.draftPages(id, pages, delay, now)
+}
+
+// publishOutcome replaces the record of a job that this node submitted, with the next commit.
+func (l *loop) publishOutcome(id nonce.JobID, pages [][]byte, now time.Time) error {
+	switch {
+	case pages == nil:
+		return ErrNoRoom
+	case len(pages) == 0:
+		l.dropOutcome(id, now)
+	default:
+		l.draftPages(id, pages, 0, now)
+		l.settleOutcome(id, now)
+	}
+	return nil
 }
 
 // draftPages puts this node's record of a job on the board, unless pages is nil.
@@ -193,6 +210,9 @@ func (l *loop) draftsPut(err error, now time.Time) {
 		}
 		for n := range o.draft.pages {
 			delete(l.pending, outcomeKey(id, n).String())
+		}
+		if l.overQuota(err) {
+			l.endWaits(outcomeKey(id, 0).String(), ErrNoRoom)
 		}
 		o.draft.sent, o.draft.due, l.stale = false, now.Add(draftRetry), true
 	}

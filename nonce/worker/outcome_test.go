@@ -122,7 +122,7 @@ func TestSubmitterRecordsFailureUntilJobIsRemoved(t *testing.T) {
 	})
 }
 
-func TestRetiredSubmitterLeavesOnlyFinishedJobs(t *testing.T) {
+func TestRetiredSubmitterLeavesItsRunningJobsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		worker, submitter := n.start(t, 1, honest, keeping), n.start(t, 2, honest, disabled)
@@ -130,8 +130,11 @@ func TestRetiredSubmitterLeavesOnlyFinishedJobs(t *testing.T) {
 		running := submit(t, submitter, hashJob(100))
 		settle(time.Second)
 		n.retire(submitter)
-		require.Equal(t, nonce.Canceled, progressOf(t, worker, running).State)
-		requireSameOutcome(t, want, n.start(t, 3, honest))
+		canceled, late := progressOf(t, worker, running), n.start(t, 3, honest)
+		require.Equal(t, nonce.Canceled, canceled.State)
+		requireSameOutcome(t, want, late)
+		requireSameOutcome(t, canceled, late)
+		requireSearchedOrLeft(t, late, running)
 	})
 }
 

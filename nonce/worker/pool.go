@@ -111,7 +111,7 @@ func (p *Pool) Run(ctx context.Context) error {
 
 	wg.Go(func() { p.watch(ctx) })
 	wg.Go(func() { l.put(ctx) })
-	if state, ok := p.state.(Reclaimer); ok {
+	if state, ok := p.state.(reclaimer); ok {
 		wg.Go(func() { l.passOffers(ctx, state) })
 	}
 	l.run(ctx)
@@ -280,20 +280,16 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	return job.Validate()
 }
 
-// Cancel withdraws a running job that this node submitted. Errors wrap ErrNotFound, ErrNotSubmitter or ErrOver.
+// Cancel stops a running or failed job that this node submitted. The job keeps its results like any finished one, and Retry continues
+// it. Cancel returns once that is committed locally. Errors wrap ErrNotFound, ErrNotSubmitter, ErrOver or ErrNoRoom. After ErrNoRoom,
+// other nodes go on with the job until its record fits or it is removed.
 func (p *Pool) Cancel(ctx context.Context, id nonce.JobID) error {
-	var refusal error
-	if err := p.do(ctx, false, func(l *loop) { refusal = l.mayCancel(id) }); err != nil {
-		return err
-	}
-	if refusal != nil {
-		return fmt.Errorf("job %v: %w", id, refusal)
-	}
-	write := Write{Key: definitionKey(id), Delete: true}
-	if err := p.state.Put(ctx, write); err != nil {
-		return fmt.Errorf("canceling job %v: %w", id, err)
-	}
-	return p.do(context.WithoutCancel(ctx), true, func(l *loop) { l.applyOwn([]Write{write}) })
+	return p.change(ctx, outcomeKey(id, 0), func(l *loop, now time.Time) error {
+		if err := l.mayCancel(id); err != nil {
+			return err
+		}
+		return l.publishOutcome(id, l.board.Cancel(id, l.cfg.Workers(), now), now)
+	})
 }
 
 func definitionKey(id nonce.JobID) string {

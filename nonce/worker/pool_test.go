@@ -85,7 +85,7 @@ func TestWorkIsSharedEvenlyAndNoneIsDoneTwice(t *testing.T) {
 func TestSlowWorkersDoNotHoldFastOnesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
-		n.setLive(nonce.ID{0: 1, 31: 1}, true)
+		n.setLive(idOf(1), true)
 		slow := n.start(t, 1)
 		fast := n.start(t, 2, func(c *Config) { c.Threads = 9 })
 		start := time.Now()
@@ -102,8 +102,9 @@ func TestFirstResultStopsAllPoolsAtOnce(t *testing.T) {
 		n := newNetwork()
 		peers := n.startAll(t, 4)
 		id := submit(t, peers[0], sleepJob(nonce.First, 5))
-		got := await(t, peers[3], id)
+		got := await(t, peers[0], id)
 		require.Equal(t, nonce.Done, got.State)
+		require.NotEqual(t, peers[0].cfg.Self, got.Found[0].Worker, "the finder knows the result before it has published it")
 		settle(0)
 		var tried []uint64
 		for _, p := range peers {
@@ -117,7 +118,7 @@ func TestFirstResultStopsAllPoolsAtOnce(t *testing.T) {
 	})
 }
 
-func TestCancelStopsAllPoolsAndCleansUp(t *testing.T) {
+func TestCancelStopsAllPoolsAndRemoveCleansUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := context.Background()
 		n := newNetwork()
@@ -133,7 +134,8 @@ func TestCancelStopsAllPoolsAndCleansUp(t *testing.T) {
 			require.NotZero(t, got.Done)
 		}
 		require.ErrorIs(t, peers[0].Cancel(ctx, id), ErrOver)
-		settle(5 * time.Second)
+		require.NoError(t, peers[0].Remove(ctx, id))
+		settle(2 * removalNotice)
 		for _, p := range peers {
 			require.Empty(t, n.keys(p.cfg.Self))
 		}

@@ -25,7 +25,8 @@ type Program struct {
 
 	// Run processes one cell. The request is a line of JSON, and the output is a line of JSON for each result, at most MaxOutput bytes
 	// in all. Run is called from up to Config.Threads goroutines, and must return soon after ctx ends: when the time is up, or when this
-	// node no longer holds the cell. The text of an error, and the stack of a panic, are published to all nodes. Required.
+	// node no longer holds the cell. The text of an error is published to all nodes, and the stack of a panic only to the
+	// submitter. Required.
 	//
 	// A call that is still running 5 s after ctx has ended is abandoned, and no longer counts towards Config.Threads. While 32
 	// such calls are running, this node declines the program's jobs.
@@ -33,13 +34,15 @@ type Program struct {
 	// In a job with a list, the request has the field "item", and the output is any data of up to nonce.MaxItemOutput bytes.
 	Run func(ctx context.Context, request []byte) (output []byte, err error)
 
+	// Exact says that Run returns an error whenever the end of ctx has cut it short. Its output then counts even if ctx has ended.
+	Exact bool
 	// ListsOnly makes this node decline the program's jobs that have a range instead of a list.
 	ListsOnly bool
 	// RangesOnly makes it decline those that have a list.
 	RangesOnly bool
 }
 
-// RunError is an error of Program.Run with details for the submitter. They are published to all nodes.
+// RunError is an error of Program.Run with details for the submitter. All nodes can read them, except Stderr.
 type RunError struct {
 	Err        error  // required
 	ExitStatus int    // 0 if there is none

@@ -35,6 +35,7 @@ type runs struct {
 	starts   chan *execution // has room for all active runs
 	returned chan *execution
 	clock    float64 // the usage at which the latest run began; see usage
+	drains   []*draining
 }
 
 func newRuns() runs {
@@ -71,6 +72,7 @@ type execution struct {
 	output  string
 	err     error
 	took    time.Duration
+	whole   bool // the program has succeeded, and was not cut short
 }
 
 // execute carries out one run after the other until ctx ends.
@@ -108,8 +110,9 @@ func (r *execution) execute(ctx context.Context, callbacks *callback.Runner) {
 	}()
 	began := time.Now()
 	output, err := callback.Call(ctx, callbacks, r.name, func() ([]byte, error) { return r.program.Run(ctx, r.request) })
-	switch r.took = time.Since(began); {
-	case ctx.Err() == context.DeadlineExceeded: // even without an error, the output may be incomplete
+	r.took, r.whole = time.Since(began), err == nil && (r.program.Exact || ctx.Err() == nil)
+	switch {
+	case !r.whole && ctx.Err() == context.DeadlineExceeded:
 		r.err = timeoutError(r.program.Timeout, err)
 	case err == nil && r.list && len(output) > nonce.MaxItemOutput:
 		r.err = fmt.Errorf("the program wrote more than %d KiB to standard output", nonce.MaxItemOutput>>10)
@@ -164,7 +167,9 @@ func (l *loop) planRuns(running []nonce.JobID, workers []nonce.Worker, now time.
 		}
 	}
 	l.stopUnleased()
-	jobs := slices.DeleteFunc(slices.Clone(running), func(id nonce.JobID) bool { return !l.isProgram(id) || l.own[id] == nil || l.declines(id) != "" })
+	jobs := slices.DeleteFunc(slices.Clone(running), func(id nonce.JobID) bool {
+		return !l.isProgram(id) || l.own[id] == nil || l.declines(id) != "" || l.isDraining(id)
+	})
 	var offers []*offer
 	for _, id := range jobs {
 		offers = append(offers, l.offerOf(id, len(jobs) > 1, workers, now))
@@ -327,7 +332,7 @@ func (l *loop) onRun(r *execution, now time.Time) {
 		l.planAt = now // threads must not idle because the last plan was slow
 	}
 	o := l.own[r.job]
-	if r.stopped || o == nil || !l.isProgram(r.job) || o.round != l.board.Round(r.job) {
+	if r.stopped && !l.stillCounts(r) || o == nil || !l.isProgram(r.job) || o.round != l.board.Round(r.job) {
 		if !r.stopped && o != nil {
 			l.drop(r.job, []uint64{r.cell.Index}, now)
 		}
@@ -336,7 +341,8 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	o.usage.seconds += (r.took - r.charged).Seconds() / r.weight
 	o.usage.observe(r.took)
 	cells := []uint64{r.cell.Index}
-	if f := l.record(r.job, nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure()}, now); f.Cause != "" {
+	run := nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure(), Took: r.took}
+	if f := l.record(r.job, run, now); f.Cause != "" {
 		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", f.Cause)
 		if o.health.fail(r.cell, now); o.health.failing() && !o.lease.Program.Failing {
 			l.log.Warn("the program of a job keeps failing, so this node steps back from the job", "job", r.job)
@@ -352,6 +358,12 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	l.drop(r.job, cells, now)
 	// Other workers decide from the report whether to run the cell. While cells are queued, it goes out with the next lease.
 	l.urgent = l.urgent || o.lease.Program.Queued.Empty()
+}
+
+// stillCounts reports whether a run that was told to stop had already finished, and its cell is open. That happens when this node
+// stalls, and then learns that the job has given it up.
+func (l *loop) stillCounts(r *execution) bool {
+	return r.whole && r.err == nil && l.board.Lacks(r.job, r.cell.Index)
 }
 
 // failure returns what is published of the run's error. An attempt that is not the last leaves the room to that one.

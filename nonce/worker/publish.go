@@ -60,8 +60,8 @@ type outbox struct {
 	last         time.Time
 	failures     int
 	retryAt      time.Time
-	released     []chan struct{}            // closed when nothing is pending
-	awaited      map[string][]chan struct{} // closed when their key is no longer pending
+	released     []chan struct{}         // closed when nothing is pending
+	awaited      map[string][]chan error // each gets one value when its key is no longer pending
 
 	parked   map[string]pending // see park
 	unparkAt time.Time
@@ -84,7 +84,7 @@ type pending struct {
 
 func newOutbox() outbox {
 	return outbox{
-		pending: make(map[string]pending), awaited: make(map[string][]chan struct{}), batches: make(chan []Write, 1), results: make(chan error),
+		pending: make(map[string]pending), awaited: make(map[string][]chan error), batches: make(chan []Write, 1), results: make(chan error),
 		parked: make(map[string]pending),
 	}
 }
@@ -205,10 +205,7 @@ func (l *loop) onPut(err error, now time.Time) {
 		if l.pending[key].revision == revision {
 			delete(l.pending, key)
 			delete(l.parked, key)
-			for _, done := range l.awaited[key] {
-				close(done)
-			}
-			delete(l.awaited, key)
+			l.endWaits(key, nil)
 		}
 	}
 	l.sending = nil
@@ -237,10 +234,18 @@ func (l *loop) release(done chan struct{}) {
 	l.settleRelease()
 }
 
-// afterCommit closes done once the pending write of k, if there is one, is committed.
-func (l *loop) afterCommit(k nonce.Key, done chan struct{}) {
+func (l *loop) endWaits(key string, err error) {
+	for _, done := range l.awaited[key] {
+		done <- err
+	}
+	delete(l.awaited, key)
+}
+
+// afterCommit sends nil to done once the pending write of k, if there is one, is committed, or an error if it is given up. done must
+// have room for that.
+func (l *loop) afterCommit(k nonce.Key, done chan error) {
 	if _, ok := l.pending[k.String()]; !ok {
-		close(done)
+		done <- nil
 		return
 	}
 	l.awaited[k.String()] = append(l.awaited[k.String()], done)

@@ -16,7 +16,7 @@ const parkedRetry = 10 * time.Second
 // park takes the journal pages out of the pending writes if err says that they exceed the quota. The first failure of a commit does not
 // count, because an outcome record may have caused it.
 func (l *loop) park(err error, now time.Time) {
-	if state, ok := l.state.(Limited); !ok || !state.OverQuota(err) || l.failures < 2 {
+	if !l.overQuota(err) || l.failures < 2 {
 		return
 	}
 	for key, p := range l.pending {
@@ -26,6 +26,11 @@ func (l *loop) park(err error, now time.Time) {
 			l.failures, l.urgent = 0, true // the other writes need no backoff
 		}
 	}
+}
+
+func (l *loop) overQuota(err error) bool {
+	state, ok := l.state.(limited)
+	return ok && state.OverQuota(err)
 }
 
 // retryParked adds the parked writes to the next commit when that is due. They stay parked until it succeeds.

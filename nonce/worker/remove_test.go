@@ -11,6 +11,11 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
+// deleteDefinition withdraws a job as the retention does, and as release 0.7 cancels one.
+func deleteDefinition(t *testing.T, p *peer, id nonce.JobID) {
+	require.NoError(t, p.node.Put(t.Context(), Write{Key: definitionKey(id), Delete: true}))
+}
+
 func TestRemovedJobsLeaveNothingOnAnyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, n := context.Background(), newNetwork()
@@ -19,7 +24,7 @@ func TestRemovedJobsLeaveNothingOnAnyNode(t *testing.T) {
 		await(t, peers[0], done)
 		require.ErrorIs(t, peers[1].Remove(ctx, done), ErrNotSubmitter)
 		require.ErrorIs(t, peers[0].Remove(ctx, canceled), ErrRunning)
-		require.NoError(t, peers[0].Cancel(ctx, canceled))
+		deleteDefinition(t, peers[0], canceled)
 		settle(time.Second)
 
 		// Any node can forget a job that its submitter has deleted.

@@ -184,7 +184,7 @@ func (l *loop) describeSeries(submitter nonce.ID, now time.Time) Series {
 			out.Rate += s.meter.rate(now)
 		case reports && (busy[w.ID] || now.Sub(r.at) < rateWindow):
 			out.Rate += r.rate
-		default: // workers before 0.3 report only cells
+		default: // the worker has not reported a rate
 			out.Rate += measured[w.ID]
 		}
 	}

@@ -244,9 +244,10 @@ type peer struct {
 // start runs a pool for id in n. The pool trusts every submitter, unless change overrides that.
 func (n *network) start(t testing.TB, id byte, change ...func(*Config)) *peer {
 	t.Helper()
-	self := nonce.ID{0: id, 31: 1}
+	self := idOf(id)
 	cfg := Config{
-		Self: self, Enabled: true, Threads: 1, Workers: func() []nonce.Worker { return n.workers(self) }, Trusted: func(nonce.ID) bool { return true },
+		Self: self, Key: keyOf(id), Enabled: true, Threads: 1,
+		Workers: func() []nonce.Worker { return n.workers(self) }, Trusted: func(nonce.ID) bool { return true },
 		Contact: func() nonce.Contact { return n.contact(self) },
 		Kinds:   nonce.NewKinds(append(slices.Collect(maps.Values(DefaultKinds())), sleepKind{})...),
 	}
@@ -284,7 +285,7 @@ func (p *peer) kill() {
 func (n *network) startAll(t testing.TB, count byte, change ...func(*Config)) []*peer {
 	var peers []*peer
 	for id := byte(1); id <= count; id++ {
-		n.setLive(nonce.ID{0: id, 31: 1}, true)
+		n.setLive(idOf(id), true)
 	}
 	for id := byte(1); id <= count; id++ {
 		peers = append(peers, n.start(t, id, change...))

@@ -62,7 +62,7 @@ func (p *Pool) changeStatus(ctx context.Context, id nonce.JobID, change func(*lo
 // change runs change on the loop and, unless it fails, waits until this node's key k is committed.
 func (p *Pool) change(ctx context.Context, k nonce.Key, change func(*loop, time.Time) error) error {
 	var refusal error
-	committed := make(chan struct{})
+	committed := make(chan error, 1)
 	err := p.do(ctx, false, func(l *loop) {
 		if refusal = change(l, time.Now()); refusal == nil {
 			l.afterCommit(k, committed)
@@ -75,7 +75,10 @@ func (p *Pool) change(ctx context.Context, k nonce.Key, change func(*loop, time.
 		return fmt.Errorf("job %v: %w", k.Job, refusal)
 	}
 	select {
-	case <-committed:
+	case err := <-committed:
+		if err != nil {
+			return fmt.Errorf("job %v: %w", k.Job, err)
+		}
 		return nil
 	case <-p.stopped:
 		return ErrStopped

@@ -35,8 +35,8 @@ func build(dir, p2pnode string) (binaries, error) {
 
 // The last release: its name as a contender, and its commit.
 const (
-	released       = "p2pnode-0.6"
-	releasedCommit = "2c1f8dee"
+	released       = "p2pnode-0.7"
+	releasedCommit = "10e4d7d5"
 )
 
 // buildReleasedCrowd builds the present ./crowd with the library of the last release, and returns its path.

@@ -29,7 +29,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/p2pnode/p2pnode/testnet/lab"
+	"github.com/p2pnode/p2pnode/testnet/internal/lab"
 )
 
 // defaultDegree is the number of connections of a plain libp2p host if p2pnode was not measured first. It is p2pnode's

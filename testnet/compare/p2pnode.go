@@ -120,8 +120,8 @@ func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int
 		return nil, err
 	}
 	cmd := exec.Command(binary, args...)
-	cmd.Env = cleanEnvironment()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the runner, which then stops the nodes
+	cmd.Env = append(cleanEnvironment(), "P2PNODE_NETWORK_OPEN=true") // the hosts of a lab have public addresses
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}             // Ctrl-C reaches only the runner, which then stops the nodes
 	return cmd, nil
 }
 

@@ -2,6 +2,8 @@
 //
 // The testnet writes a file of Rules into each node's home. A node that finds this file at its start sends its traffic to the other
 // nodes through a Net, which follows the file. Nodes are told apart by the ports on which they listen.
+//
+// Not a supported API: it may change in any release.
 package faultnet
 
 import (

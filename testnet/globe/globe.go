@@ -1,4 +1,6 @@
 // Package globe only supports tests. It places machines in data centres around the world, and gives the delays between them.
+//
+// Not a supported API: it may change in any release.
 package globe
 
 import (

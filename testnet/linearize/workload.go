@@ -1,6 +1,8 @@
 // Package linearize only supports tests. It runs concurrent clients against the total-order log and one lock, records
 // their history, and checks it with porcupine. The tests in virtual time and on real processes share it, and inject the
 // faults themselves.
+//
+// Not a supported API: it may change in any release.
 package linearize
 
 import (

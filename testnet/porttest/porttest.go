@@ -1,5 +1,7 @@
 // Package porttest only supports tests. It reserves loopback ports for tests. A reservation holds against the tests of
 // every process on the machine until its test ends, so a port stays free while the node that uses it is down.
+//
+// Not a supported API: it may change in any release.
 package porttest
 
 import (

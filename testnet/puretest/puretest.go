@@ -1,5 +1,7 @@
 // Package puretest only supports tests. It checks that a package is pure: deterministic and free of I/O. It inspects
 // the package's source, so each violation is reported with its file and line.
+//
+// Not a supported API: it may change in any release.
 package puretest
 
 import (

@@ -1,4 +1,6 @@
 // Package sockettest only supports tests. It provides directories for Unix sockets.
+//
+// Not a supported API: it may change in any release.
 package sockettest
 
 import (

@@ -4,6 +4,8 @@
 // A value depends only on the seed, the test's name and the number of earlier calls in that test.
 //
 // Importing this package replaces crypto/rand.Reader, so only test files may import it.
+//
+// Not a supported API: it may change in any release.
 package testseed
 
 import (

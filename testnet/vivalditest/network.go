@@ -1,4 +1,6 @@
 // Package vivalditest only supports tests. It generates synthetic networks for testing network coordinates.
+//
+// Not a supported API: it may change in any release.
 package vivalditest
 
 import (

@@ -19,6 +19,7 @@ fi
 
 case "$1:${2-}" in
 configure: | 1:)
+	chgrp p2pnode /etc/p2pnode/config.toml && chmod 0640 /etc/p2pnode/config.toml # it may come to hold passwords
 	echo "Review /etc/p2pnode/config.toml. To join a private network, put its invite into /etc/p2pnode/environment."
 	echo "Then start the node: sudo systemctl enable --now p2pnode"
 	;;

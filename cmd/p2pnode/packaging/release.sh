@@ -10,10 +10,11 @@ usage: release.sh [-v VERSION] [-o DIR] [-f FORMATS] [TARGET...]
 
   -v VERSION   such as 1.2.3 or 1.2.3-rc.1 (default: the commit's tag, or the tree's VERSION+DATE.COMMIT)
   -o DIR       where to write the files (default: .dist in the checkout)
-  -f FORMATS   any of tar.gz,deb,rpm (default: all; deb and rpm are for Linux only)
+  -f FORMATS   any of tar.gz,deb,rpm,npm (default: all but npm; deb and rpm are for Linux only)
   TARGET       any of linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64 (default: all)
 
-It needs Go, git and GNU tar. MAINTAINER sets the packages' contact (default: The p2pnode authors).
+It needs Go, git and GNU tar, and npm for the JavaScript client.
+MAINTAINER sets the packages' contact (default: The p2pnode authors).
 TEXT
 }
 
@@ -40,8 +41,9 @@ targets=${*:-$known}
 for target in $targets; do
 	[[ " $known " == *" $target "* ]] || die "unknown target '$target': choose from $known"
 done
-[[ $formats, =~ ^((tar\.gz|deb|rpm),)+$ ]] || die "-f '$formats': expected any of tar.gz,deb,rpm"
-[[ $formats == *tar.gz* || $targets == *linux* ]] || die "there is no $formats for $targets: use -f tar.gz"
+[[ $formats, =~ ^((tar\.gz|deb|rpm|npm),)+$ ]] || die "-f '$formats': expected any of tar.gz,deb,rpm,npm"
+[[ $formats != *npm* ]] || command -v npm >/dev/null || die "npm is missing: install Node.js, or leave npm out of -f"
+[[ $formats == *tar.gz* || $formats == *npm* || $targets == *linux* ]] || die "there is no $formats for $targets: use -f tar.gz"
 if [ -z "$version" ]; then
 	git -C "$root" rev-parse HEAD >/dev/null 2>&1 || die "$root is not a git checkout: give the version with -v"
 	tree=$(sed -n 's/^var release = "\(.*\)"$/\1/p' "$root/cmd/p2pnode/version.go")
@@ -100,6 +102,16 @@ find "${manual[@]}" -type f ! -name '.*' ! -name '*_test.go' | while read -r fil
 done
 
 files=()
+if [[ $formats == *npm* ]]; then
+	mkdir "$work/js"
+	cp -R gossipstate/js/{.npmrc,LICENSE,README.md,*.json,src} "$work/js"
+	(cd "$work/js" && npm ci --ignore-scripts --no-audit --no-fund && npm pkg set version="$version" && npm run prepack &&
+		npm pack --ignore-scripts --loglevel error) >&2
+	mv "$work"/js/*.tgz "$out/p2pnode-client-$version.tgz"
+	files+=("p2pnode-client-$version.tgz")
+fi
+
+[[ $formats != npm ]] || targets=
 for target in $targets; do
 	name=p2pnode_${version}_${target/\//_}
 	cp -R "$common" "$work/$name"

@@ -66,6 +66,8 @@ type Aggregator struct {
 	loaded       chan struct{} // closed when entries and own hold the replica's state
 	stopped      chan struct{} // closed when Run returns
 
+	countdowns countdowns // owned by the goroutine of publish
+
 	mu      sync.Mutex
 	entries map[peer.ID]entry
 	own     []aggregate.Gauge // including changes that are not yet published
@@ -87,7 +89,8 @@ func New(r *replica.Replica, cfg Config) (*Aggregator, error) {
 	}
 	return &Aggregator{
 		replica: r, topic: topic, self: r.Host().ID(), estimates: cfg.Estimates, entries: map[peer.ID]entry{},
-		changes: make(chan change), ownChanged: make(chan struct{}, 1), namesChanged: make(chan struct{}, 1),
+		countdowns: countdowns{},
+		changes:    make(chan change), ownChanged: make(chan struct{}, 1), namesChanged: make(chan struct{}, 1),
 		loaded: make(chan struct{}), stopped: make(chan struct{}),
 	}, nil
 }

@@ -50,8 +50,7 @@ func (a *Aggregator) Set(ctx context.Context, name string, value float64, o Opti
 			return r, err
 		}
 		if o.TTL != 0 {
-			now, _ := a.replica.AgreedTime()
-			g.Expires = uint64(now.Add(o.TTL).UnixMilli())
+			g.Expires = a.countdowns.start(name, time.Now().Add(o.TTL))
 		}
 		return r.Set(g)
 	}})
@@ -179,8 +178,32 @@ func (a *Aggregator) refresh(ctx context.Context, r *aggregate.Reporter) error {
 		return err
 	}
 	now, _ := a.replica.AgreedTime()
-	a.keep(r, r.Load(stored.Value).Expire(now))
+	a.keep(r, a.countdowns.expire(r.Load(stored.Value).Expire(now), time.Now()))
 	return nil
+}
+
+// countdowns holds when each gauge that this process has set expires, by the monotonic clock. A gauge thus goes on time
+// even if the neighbours' clocks are behind this node's.
+type countdowns map[string]time.Time
+
+// start returns the gauge's Expires.
+func (c countdowns) start(name string, end time.Time) uint64 {
+	c[name] = end
+	return uint64(end.UnixMilli())
+}
+
+// expire returns r without the gauges whose countdown has ended.
+func (c countdowns) expire(r aggregate.Reporter, now time.Time) aggregate.Reporter {
+	own := aggregate.Member{Gauges: r.Gauges()}
+	for name, end := range c {
+		switch g, _ := own.Gauge(name); {
+		case g.Expires != uint64(end.UnixMilli()): // it is gone, or has been set again
+			delete(c, name)
+		case !now.Before(end):
+			r, _ = r.Delete(name)
+		}
+	}
+	return r
 }
 
 // apply carries out c and returns the time until the next publication, or 0 if none is pending. After an error, r does not include c.

@@ -8,7 +8,7 @@ import "github.com/p2pnode/p2pnode/gossipstate/wire"
 // noteSource records the state that member has reported in a complete sync.
 func (tp *topic) noteSource(member wire.ID, theirs State) {
 	switch {
-	case theirs == Current || theirs == Unknown: // older releases report no state
+	case theirs == Current || theirs == Unknown:
 		tp.source, tp.hasSource = member, true
 	case member == tp.source:
 		tp.hasSource = false

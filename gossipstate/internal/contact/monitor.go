@@ -58,7 +58,7 @@ type Monitor struct {
 // NewMonitor returns a Monitor without decisions.
 func NewMonitor(node Node) *Monitor { return &Monitor{node: node} }
 
-// Start takes what Save has stored. Older releases store nothing, and held then names the topics that the store has.
+// Start takes what Save has stored. A store of a release before 0.4 lacks that record, and held then names its topics.
 func (m *Monitor) Start(encoded []byte, held []string) {
 	var stored record
 	if json.Unmarshal(encoded, &stored) == nil {

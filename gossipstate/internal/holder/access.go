@@ -170,11 +170,23 @@ func (h *Holder) CopyAccessLists(now time.Time) {
 	if len(copies) == 0 {
 		return
 	}
+	if list := h.access.list; list.Empty() && h.holdsStateOfOthers() {
+		copies = append(copies, list.KeepOpenKeys())
+	}
 	if _, err := h.Commit(h.Members(), copies, now); err != nil {
 		h.access.changed = true // try again
 		h.count(countAccess, "not_copied")
 		h.driver.Log(Debug, "cannot copy the access lists of other authorities", "error", err)
 	}
+}
+
+// holdsStateOfOthers reports whether this node holds another owner's copy, or has adopted a key.
+func (h *Holder) holdsStateOfOthers() bool {
+	isAdopted := func(r gossipstate.Record) bool { return r.Author() != h.Self }
+	return slices.ContainsFunc(h.all, func(tt *Topic) bool {
+		isOther := func(item wire.Item) bool { return item.Owner != h.Self }
+		return slices.ContainsFunc(tt.State.Items(), isOther) || slices.ContainsFunc(tt.State.Contested(h.Self), isAdopted)
+	})
 }
 
 // ListWants returns the request of an access exchange: the versions of the authorities that this node holds, sorted by owner. To a

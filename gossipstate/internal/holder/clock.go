@@ -14,43 +14,27 @@ import (
 const (
 	// maxMemberTime bounds the time in a hello, in Unix ms, so that differences fit a time.Duration. It is in 2248.
 	maxMemberTime = 1 << 43
-	// leadRecord names the local record that holds wallclock.Verdict.Lead, in ns.
+	// leadRecord names the local record in which release 0.7 stored how far its neighbours found its clock ahead, in ns.
+	// It moved the expiries of its writes earlier by as much.
 	leadRecord = "clock-lead"
-	// leadMargin is added to the stored lead, so that the jitter of the comparisons causes no writes. Guess.
-	leadMargin = time.Second
 )
 
-// loadLead makes the clock's lead known before any stored key can expire.
+// loadLead reads leadRecord, so that no stored key expires by this node's clock before it has been extended.
 func (h *Holder) loadLead() {
 	record, _ := h.Disk.Record(leadRecord) // a damaged record is treated like a missing one
 	if lead, _ := binary.Varint(record); lead > 0 {
-		h.storedLead = time.Duration(lead)
-		h.driver.ResumeClock(h.storedLead)
+		h.storedLead, h.hasLeadRecord = time.Duration(lead), true
+		h.driver.AssumeLead(h.storedLead)
 	}
-}
-
-// saveLead stores the clock's lead if it has changed. The next call retries a failure.
-func (h *Holder) saveLead(lead time.Duration) {
-	if lead <= h.storedLead && h.storedLead < lead+2*leadMargin {
-		return
-	}
-	var record []byte
-	if lead > 0 {
-		lead += leadMargin
-		record = binary.AppendVarint(nil, int64(lead))
-	}
-	if h.Disk.SetRecord(leadRecord, record) != nil {
-		h.count(countStoreFailed, "others")
-		return
-	}
-	h.storedLead = lead
 }
 
 // tickClock applies the result of the latest comparison of clocks. It must precede hideExpired.
 func (h *Holder) tickClock(now time.Time) {
-	h.saveLead(h.env.Clock().Lead)
 	for _, tt := range h.UserTopics() {
 		_ = h.CommitDecided(h.Life.Extension(tt.Name, now), now) // the engine repeats it
+	}
+	if h.hasLeadRecord && !h.Life.Extending() {
+		h.hasLeadRecord = h.Disk.SetRecord(leadRecord, nil) != nil // the next call retries a failure
 	}
 }
 
@@ -59,14 +43,11 @@ func (h *Holder) stampingClock(now time.Time) wallclock.Verdict {
 	if h.env.Clock().Unchecked {
 		h.DecideContact(now) // it compares the clocks that have become known since the last tick
 	}
-	clock := h.env.Clock()
-	h.saveLead(clock.Lead)
-	clock.Correction = max(clock.Correction, -h.storedLead) // the next process must not find the key expired
-	return clock
+	return h.env.Clock()
 }
 
-// correctExpiries returns the application's mutations with their expiries moved to the neighbours' time, if this
-// node's clock is known to be wrong. The caller must call committed once it has committed them.
+// correctExpiries returns the application's mutations with their expiries moved to the neighbours' time, if that
+// is later. The caller must call committed once it has committed them.
 func (h *Holder) correctExpiries(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (_ []gossipstate.Mutation, committed func()) {
 	if !slices.ContainsFunc(mutations, setsExpiry) {
 		return mutations, func() {}
@@ -75,7 +56,7 @@ func (h *Holder) correctExpiries(tt *Topic, mutations []gossipstate.Mutation, no
 	mutations = slices.Clone(mutations)
 	for i, m := range mutations {
 		if setsExpiry(m) {
-			mutations[i].Expires = uint64(max(1, int64(m.Expires)+clock.Correction.Milliseconds()))
+			mutations[i].Expires += uint64(clock.Correction.Milliseconds())
 		}
 	}
 	return mutations, func() {
@@ -96,7 +77,7 @@ func (h *Holder) timeForReaders() uint64 {
 	if clock.Unchecked || h.follows() {
 		return 0
 	}
-	return uint64(max(0, clock.Likely.UnixMilli()))
+	return uint64(max(0, clock.Agreed.UnixMilli()))
 }
 
 // followTime takes the field Time of a member's hello, if this node has no neighbours to compare its clock with.

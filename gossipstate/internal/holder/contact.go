@@ -60,6 +60,9 @@ func (h *Holder) CheckAdmitted(now time.Time) {
 	}
 }
 
+// expectsVisitors reports whether anyone can join and vanish. Such a network has time limits, or the lower quotas.
+func (h *Holder) expectsVisitors() bool { return !h.cfg.KeepsKeys || !h.cfg.Trusted && !h.cfg.Large }
+
 // DecideContact decides the state of every topic.
 func (h *Holder) DecideContact(now time.Time) {
 	c := h.Contact
@@ -69,7 +72,7 @@ func (h *Holder) DecideContact(now time.Time) {
 	v := contact.View{
 		Now: now, Admitted: h.Admitted(), Undecided: h.isUndecided(), Follower: h.cfg.Follower, Members: members, Topics: h.names,
 		Incomplete:   h.incompleteTopics(),
-		Open:         !h.cfg.KeepsKeys,
+		Open:         h.expectsVisitors(),
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return !h.Lists.Lacks(member, topic) },
 		Unreachable:  map[string][]wire.ID{},

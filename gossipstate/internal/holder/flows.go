@@ -48,7 +48,7 @@ type transfer struct {
 	topic   string
 	sending bool
 	flow    policy.Flow
-	partial wire.Item // the copy of which parts are arriving
+	partial wire.ID // the owner of which parts are arriving
 	ended   bool
 	starved bool // this node has lacked CPU time during it, so its rate says nothing about the link
 }
@@ -68,6 +68,9 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 	if sending {
 		h.uplink.Sent(topic, s.peer, flow.Bytes-t.flow.Bytes, flow.Last)
 	}
+	if tt := h.topics[topic]; tt != nil && sending && flow.Slow() && h.Survey.IsLeaf(flow.Last) {
+		tt.Tree.SendsBacklog(flow.Last)
+	}
 	t.topic, t.sending, t.flow = topic, sending, flow
 	if s.link != nil && sending {
 		s.link.sendsSlowly = flow.Slow() || (s.link.sendsSlowly && flow.Rate() < policy.SlowRate)
@@ -77,7 +80,7 @@ func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
 		s.link.slow = SlowLink{s.peer, sending, flow}
 	}
 	h.downloads = slices.DeleteFunc(h.downloads, func(d *Sync) bool { return !d.isSlowDownload(flow.Last) })
-	key := policy.Key{Topic: topic, Owner: t.partial.Owner}
+	key := policy.Key{Topic: topic, Owner: t.partial}
 	if !s.isSlowDownload(flow.Last) {
 		if !sending && flow.Slow() && h.arrivesElsewhere(s, key) { // a session without precedence yields too
 			return ErrFetching
@@ -140,14 +143,14 @@ func (v *View) catchesUpElsewhere(s *Sync) bool {
 	return true
 }
 
-// arrivingElsewhere returns the copies of which sessions other than s are receiving parts.
-func (h *Holder) arrivingElsewhere(s *Sync, topic string) (items []wire.Item) {
+// arrivingElsewhere returns the owners of which sessions other than s are receiving parts.
+func (h *Holder) arrivingElsewhere(s *Sync, topic string) (owners []wire.ID) {
 	for _, t := range h.downloadsBefore(s) {
-		if t.topic == topic && t.partial != (wire.Item{}) {
-			items = append(items, t.partial)
+		if t.topic == topic && t.partial != (wire.ID{}) {
+			owners = append(owners, t.partial)
 		}
 	}
-	return items
+	return owners
 }
 
 // fetchesElsewhere reports whether s, which may be nil, must leave a copy to another session.
@@ -160,7 +163,7 @@ func (h *Holder) fetchesElsewhere(s *Sync, key policy.Key) bool {
 
 // arrivesElsewhere reports whether a session other than s is receiving parts of a copy.
 func (h *Holder) arrivesElsewhere(s *Sync, key policy.Key) bool {
-	return slices.ContainsFunc(h.arrivingElsewhere(s, key.Topic), func(it wire.Item) bool { return it.Owner == key.Owner })
+	return slices.Contains(h.arrivingElsewhere(s, key.Topic), key.Owner)
 }
 
 // IsLargeWrite reports whether the driver must call MaySend for u. It does not use the Holder's state.
@@ -171,8 +174,14 @@ func (s *Sync) IsLargeWrite(u *wire.SyncUpdate) bool {
 // MaySend reports whether to send the next part of a large write. If not, the driver ends the transfer as truncated.
 func (s *Sync) MaySend(topic string) bool {
 	h, now := s.h, s.h.env.Now()
-	if s.link == nil || !s.link.sendsSlowly || !h.IsMember(s.peer) || !h.proven(s.peer) {
+	isLeaf := h.Survey.IsLeaf(now)
+	switch {
+	case s.link == nil, !h.IsMember(s.peer), !h.proven(s.peer): // it might not pass the write on
 		return true
+	case !s.link.sendsSlowly && !isLeaf:
+		return true
+	case isLeaf:
+		h.topics[topic].Tree.LacksBacklog(s.peer)
 	}
-	return h.uplink.Admits(topic, s.peer, now)
+	return h.uplink.Admits(topic, s.peer, isLeaf, now)
 }

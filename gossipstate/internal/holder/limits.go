@@ -68,12 +68,13 @@ func (v *View) ExceedsPeer(d *gossipstate.Digest, member gossipstate.ID) bool {
 	return member != d.Owner && v.IsMember(member) && !v.limitsOf(member).Allow(d)
 }
 
-// checkStoredOwn returns an error if this node's stored state on tt exceeds its limits. The state would otherwise be discarded as damaged.
-func (tt *Topic) checkStoredOwn(signed wire.SignedDigest) error {
+// checkStored returns an error if a stored copy on tt exceeds this node's limits. It would otherwise be discarded as damaged,
+// although it may be the last one.
+func (tt *Topic) checkStored(signed wire.SignedDigest) error {
 	d, err := wire.UnmarshalDigest(signed.Digest)
 	if l := tt.Domain.Limits(); err == nil && !l.Allow(&d) {
-		return fmt.Errorf("%w: this node owns %d entries and %d bytes, but its configuration allows %d and %d: "+
-			"start it with the profile or the authorities that it had before", wire.ErrTooLarge, d.Entries, d.Bytes, l.Entries, l.Bytes)
+		return fmt.Errorf("%w: the store has %d entries and %d bytes of one node, but the configuration allows %d and %d: "+
+			"start this node with the profile or the authorities that it had before", wire.ErrTooLarge, d.Entries, d.Bytes, l.Entries, l.Bytes)
 	}
 	return nil
 }
@@ -113,7 +114,7 @@ func (h *Holder) warnOfQuotas(now time.Time) {
 // FitQuota adds the deletions of expendable keys that mutations need. It commits nothing.
 func (h *Holder) FitQuota(tt *Topic, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
 	return tt.Own().Fit(mutations, func(all []gossipstate.Mutation) error {
-		_, err := tt.State.Prepare(h.selfOn(tt.Name), all, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(now))
+		_, err := tt.State.Prepare(h.selfOn(tt.Name), all, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
 		return err
 	})
 }

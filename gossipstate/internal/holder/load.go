@@ -64,6 +64,9 @@ func (h *Holder) LoadRecords(tt *Topic) error {
 	if err := h.Life.Load(tt.Name, h.Disk.Record, h.env.Now()); err != nil {
 		return fmt.Errorf("loading the records of topic %q: %w", tt.Name, err)
 	}
+	if h.storedLead > 0 && tt.Name != wire.Members {
+		h.Life.CountDownStored(tt.Name, h.storedLead)
+	}
 	return nil
 }
 
@@ -102,8 +105,8 @@ func (h *Holder) LoadNotes(topics ...string) error {
 // Restore verifies one stored copy like an update from a peer. It applies the copy, or keeps it dormant if its owner has been
 // silent for long.
 func (h *Holder) Restore(tt *Topic, c *store.Copy) error {
-	if c.Owner == h.Self {
-		if err := tt.checkStoredOwn(c.Signed); err != nil {
+	if !h.follows() { // no node relies on the copies of a follower or a reader
+		if err := tt.checkStored(c.Signed); err != nil {
 			return err
 		}
 	}

@@ -195,7 +195,7 @@ func (h *Holder) merge(tt *Topic, lost *gossipstate.State, now time.Time) error 
 	}
 	started := slices.MinFunc([]time.Time{h.beganWall, h.env.Wall(h.began)}, time.Time.Compare)
 	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), lost, h.env.Sign,
-		started, h.env.Wall(now), h.Life.ForgetBefore(now))
+		started, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
 	if err != nil {
 		return err
 	}

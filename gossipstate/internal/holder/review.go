@@ -65,10 +65,11 @@ func (s *Sync) AnswerReview(topic string) []*wire.SyncFrame {
 
 // ReviewWants returns the requests for what the peer has received since the sync began.
 func (s *Sync) ReviewWants(topic string) (wants []wire.Want) {
-	refused := s.refused(topic)
+	refused, elsewhere := s.refused(topic), s.h.arrivingElsewhere(s, topic)
 	for _, owner := range s.h.Life.Lacking(topic, s.report) {
 		isRefused := slices.ContainsFunc(refused, func(item wire.Item) bool { return item.Owner == owner })
-		if !isRefused && !s.h.Memory.Rejects(topic, owner) && len(wants) < wire.MaxFrameItems {
+		isWanted := !isRefused && !slices.Contains(elsewhere, owner) && !s.h.Memory.Rejects(topic, owner)
+		if isWanted && len(wants) < wire.MaxFrameItems {
 			wants = append(wants, s.h.topics[topic].wantOf(owner, s.peer))
 		}
 	}
@@ -83,7 +84,7 @@ func (s *Sync) EndReview(topic string) {
 	s.h.DecideContact(now)
 }
 
-// refused returns the copies that this node does not request, because it would refuse them again or is receiving them.
+// refused returns the copies that this node does not request, because it would refuse them again.
 func (s *Sync) refused(topic string) []wire.Item {
-	return slices.Concat(s.h.Life.Refused(topic), s.h.pulls.Refused(topic, s.peer), s.h.arrivingElsewhere(s, topic))
+	return slices.Concat(s.h.Life.Refused(topic), s.h.pulls.Refused(topic, s.peer))
 }

@@ -50,7 +50,7 @@ const accessLogPrefix = gossipstate.AccessPrefix + "log/"
 // record's key, so only known keys count as harmless.
 func listIntact(c *store.Copy) bool {
 	harmless := []string{
-		"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyCoord, KeyRoundTrips, limits.Key, memory.KeyFull, KeyHolds,
+		"", KeyName, KeyAgent, KeyTags, KeyAddrs, KeyIP, KeyAccepts, KeyCoord, KeyRoundTrips, limits.Key, memory.KeyFull, KeyHolds,
 		liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey,
 	}
 	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {

@@ -27,6 +27,7 @@ func (tt *Topic) wantOf(owner gossipstate.ID, p gossipstate.ID) wire.Want {
 // members. named reports whether they include the absent members.
 func (s *Sync) NamedWants(topic string) (wants []wire.Want, named bool) {
 	h, tt, p := s.h, s.h.topics[topic], s.peer
+	s.unnamed = h.arrivingElsewhere(s, topic)
 	for _, owner := range tt.State.StagedOwners() {
 		if want := tt.wantOf(owner, p); want.Staged != nil && !h.Memory.Rejects(tt.Name, owner) {
 			wants = append(wants, want)
@@ -42,7 +43,7 @@ func (s *Sync) NamedWants(topic string) (wants []wire.Want, named bool) {
 }
 
 // Prioritize sorts wants: partial transfers first, then established owners, then the owners of which the peer lacks the most versions.
-// States beyond the base limits come last, because they take long, and because a subscriber of an older release stops at the first.
+// States beyond the base limits come last, because they take long.
 func (s *Sync) Prioritize(topic string, wants []wire.Want) {
 	tt := s.h.topics[topic]
 	type rank struct {
@@ -163,7 +164,7 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 		s.takeFeed(u.Topic, v, now)
 		return nil
 	}
-	s.transfer.partial = wire.Item{}
+	s.transfer.partial = wire.ID{}
 	a := Arrival{From: s.peer, Cause: CauseSync, lists: s.Lists, Age: u.Age, beat: u.Beat}
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted
 	if h.cfg.ReadsOnly && h.discardDiverged(u.Topic, u.Update.Digest.Owner, err, now) {
@@ -177,7 +178,7 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 		s.repaired++
 	case err == nil && outcome == gossipstate.Staged:
 		s.staged++
-		s.transfer.partial = u.Update.Digest.Item()
+		s.transfer.partial = u.Update.Digest.Owner
 	case !established && !h.Admission.AllowUseless(now):
 		return fmt.Errorf("%w: more than %d useless updates per second", wire.ErrTooLarge, policy.UselessRate)
 	case err == nil && !h.IsMember(u.Update.Digest.Owner):

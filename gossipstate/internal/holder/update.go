@@ -181,7 +181,7 @@ func (h *Holder) Write(tt *Topic, mutations []gossipstate.Mutation, now time.Tim
 // needs a commit of its own to get its error.
 func (h *Holder) WriteTogether(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (valid bool, err error) {
 	mutations, committed := h.correctExpiries(tt, mutations, now)
-	pending, err := h.prepare(tt, mutations, h.Life.ForgetBefore(now), now)
+	pending, err := h.prepare(tt, mutations, h.Life.ForgetBefore(tt.Name, now), now)
 	if err != nil {
 		return false, nil
 	}
@@ -197,7 +197,7 @@ func (h *Holder) WriteTogether(tt *Topic, mutations []gossipstate.Mutation, now 
 // A digest on members that changes no entry is published even if it cannot be stored. Nothing can be lost with it, since the next
 // start takes a higher generation, and without new beat chains all peers would declare the node dead.
 func (h *Holder) Commit(tt *Topic, mutations []gossipstate.Mutation, now time.Time) (gossipstate.Result, error) {
-	return h.commitForgetting(tt, mutations, h.Life.ForgetBefore(now), now)
+	return h.commitForgetting(tt, mutations, h.Life.ForgetBefore(tt.Name, now), now)
 }
 
 // commitForgetting is like Commit, with the time before which tombstones may be dropped: see gossipstate.State.Prepare.

@@ -32,6 +32,9 @@ import (
 //  1. Node A writes k on a new disk, and B overwrites it.
 //  2. A recovers its earlier write of k, and raises the clock of the new one above it. That write now beats B's.
 //  3. Each node pins B's write, and B signs it again with a still higher clock.
+//
+// If A's earlier write has reached a node before step 2, it may already hide B's write there. The node then pins that
+// earlier write instead, and B still signs its own again.
 
 // dispute names a write that must not replace a pin although it beats it. The zero value names none.
 type dispute struct {
@@ -106,18 +109,42 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 }
 
 // isRaised reports whether r would replace a newer write only because its clock has been raised.
-func (t *topic) isRaised(r gossipstate.Record) bool {
+func (t *topic) isRaised(r gossipstate.Record) bool { return t.overtakenBy(r).Entry != nil }
+
+// overtakenBy returns the newer write that r would replace only because its clock has been raised, or the zero Record.
+func (t *topic) overtakenBy(r gossipstate.Record) gossipstate.Record {
 	first, wasRaised := writeOf(r).BeforeRaise()
 	if !wasRaised {
-		return false
+		return gossipstate.Record{}
 	}
 	shown := t.state.Get(r.Entry.Key)
-	if shown.Entry == nil || !succeeds(r, shown) || writeOf(shown).CompareOrigin(first) <= 0 {
+	switch {
+	case shown.Entry == nil, !succeeds(r, shown):
+		return gossipstate.Record{}
+	case overwrites(shown, first):
+		return shown
+	case shown.Author() != r.Author():
+		return gossipstate.Record{} // the writes that shown hides have lost to a third node, whatever r's clock is
+	}
+	// shown is the lost write that r replaces, so it no longer hides anything.
+	others := slices.DeleteFunc(t.state.Writers(r.Entry.Key), func(o gossipstate.Record) bool { return o.Author() == r.Author() })
+	if len(others) == 0 {
+		return gossipstate.Record{}
+	}
+	if best := slices.MaxFunc(others, mergeOrder); succeeds(r, best) && overwrites(best, first) {
+		return best
+	}
+	return gossipstate.Record{}
+}
+
+// overwrites reports whether r beats the write first, and was made after it.
+func overwrites(r gossipstate.Record, first origin.Write) bool {
+	if writeOf(r).CompareOrigin(first) <= 0 {
 		return false
 	}
 	// Equal times are possible: a node whose clock is behind gives its write the time of the write that it replaces.
-	shownFirst, _ := writeOf(shown).BeforeRaise()
-	return cmp.Or(cmp.Compare(shownFirst.Time(), first.Time()), shownFirst.CompareOrigin(first)) > 0
+	w, _ := writeOf(r).BeforeRaise()
+	return cmp.Or(cmp.Compare(w.Time(), first.Time()), w.CompareOrigin(first)) > 0
 }
 
 // resumeDisputes reopens the disputes about raised writes after a start. Disputes are not stored, but these can be
@@ -130,15 +157,19 @@ func (t *topic) resumeDisputes() {
 	}
 }
 
-// raiseOwn returns mutations that sign this node's pinned writes again, above the raised writes that would beat them.
+// raiseOwn returns mutations that sign this node's writes again, above the raised writes that would beat them.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	for _, p := range t.pins.active.where(pin.hasDispute) {
-		if p.dispute.ground != raised || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
+		if p.dispute.ground != raised || !t.mayWrite(p.Entry.Key) {
 			continue
 		}
 		for _, r := range t.disputed(p) {
-			m := backupRewrite(p.Entry, r.Entry.Clock+1)
-			m.Delete, m.Ext = !p.Live(), writeOf(p.Record).MarkRaised()
+			newer := t.overtakenBy(r)
+			if newer.Owner != t.cfg.Self {
+				continue
+			}
+			m := backupRewrite(newer.Entry, r.Entry.Clock+1)
+			m.Delete, m.Ext = !newer.Live(), writeOf(newer).MarkRaised()
 			mutations = append(mutations, m)
 		}
 	}

@@ -69,8 +69,9 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 		}
 	}
 	for _, owner := range e.excluded() {
-		if old != nil && !old.Member(owner) && !list.Retired(owner) {
-			e.dropOwner(owner, Access, discardAll) // its state predates the list
+		predatesList := old != nil && !old.Member(owner) && !list.Retired(owner)
+		if predatesList && !list.WasOpen() {
+			e.dropOwner(owner, Access, discardAll) // its state is of another network
 		} else {
 			e.dropOwner(owner, Access, fateUnder(list, owner))
 		}
@@ -163,7 +164,7 @@ func (e *Engine) dropOwner(owner wire.ID, cause Cause, f fate) {
 	}
 	for _, t := range e.sorted {
 		t.drop(owner, cause, f)
-		delete(t.refused, owner) // without the owner's copy on members, overrule would assume that it runs an older release
+		delete(t.refused, owner) // without the owner's copy on members, overrule would assume that it does not review
 	}
 	e.ready.Gone = append(e.ready.Gone, Gone{owner, cause})
 	e.ready.Lapsed = append(e.ready.Lapsed, e.TakeDormant(owner)...)

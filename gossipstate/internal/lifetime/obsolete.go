@@ -75,7 +75,7 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 
 func (t *topic) obsoleteIn(u *wire.Update) (found []sourced) {
 	owner := u.Digest.Owner
-	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra)+len(t.receipts.lastWrites) > 0
+	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra) > 0
 	for i := range u.Entries {
 		e := &u.Entries[i]
 		if isNew := len(e.Ext) == 0 && !wasDropped; isNew || !gossipstate.Shared(t.name, e.Key) {
@@ -312,7 +312,7 @@ func (t *topic) replacePins(obsolete []gossipstate.Record) {
 func (t *topic) withdrawObsolete(commit func(Commit)) {
 	var mutations []gossipstate.Mutation
 	for _, r := range t.objected[t.cfg.Self] {
-		// Older releases rank a withdrawal by its clock, and the key may have been created again.
+		// The lowest clock keeps the withdrawal from beating a key that has been created again.
 		ext := writeOf(r).MarkEnded(nil, origin.Freed)
 		mutations = append(mutations, gossipstate.Mutation{Key: r.Entry.Key, Delete: true, Clock: 1, Ext: ext})
 		t.protect(r.Entry.Key)

@@ -39,7 +39,7 @@ type storedPins struct {
 	Series int           `json:"series,omitzero"` // of the parts: 0 or 1
 	Parts  int           `json:"parts,omitzero"`
 
-	OldDisk []byte `json:"old_disk,omitzero"` // only release 0.5 uses it
+	OldDisk []byte `json:"old_disk,omitzero"` // only in records of release 0.5
 
 	// Only release 0.4 writes these. The legacy marks that it had yet to publish become marks.
 	LegacyMarks []storedLegacyMark `json:"handovers,omitzero"`
@@ -85,7 +85,7 @@ func (t *topic) savePins(write func(record string, value []byte) error) error {
 	parts.unsure = nil
 	stored := storedPins{Series: 1 - parts.series}
 	for group, full := range t.storedGroups() {
-		// An orphan may be the only copy of its value, and release 0.5 reads no parts.
+		// An orphan may be the only copy of its value, so it goes into the record itself.
 		if awaitsAdoption := group.Kind == orphaned && !group.Ended; awaitsAdoption || !full {
 			stored.Groups = append(stored.Groups, group)
 			continue

@@ -60,6 +60,7 @@ type pins struct {
 
 	adopting, noRoom      bool
 	nextReview, nextAdopt time.Time
+	heldBack              time.Time // when lacksWhatPeersHold last kept this node from adopting
 }
 
 // rest returns the interval after a pass over all pins, so that many pins take only a few percent of a core. Guess.
@@ -263,7 +264,7 @@ func (t *topic) newPin(r gossipstate.Record, kind pinKind, d *wire.Digest) pin {
 	return pin{sourced: w, kind: kind, since: t.now, unnamed: !t.node.Peer(r.Owner).Reviews}
 }
 
-// sourceFor returns the source that an adopted copy of r names. It returns none if r's owner runs an older release,
+// sourceFor returns the source that an adopted copy of r names. It returns none if r's owner does not review,
 // because such an owner also removes values that have not been replaced.
 func (t *topic) sourceFor(r gossipstate.Record) origin.Source {
 	p := t.pins.active.get(r.Entry.Key)

@@ -161,15 +161,19 @@ func (t *topic) commit(purpose Purpose, mutations []gossipstate.Mutation) Commit
 	if len(mutations) == 0 && purpose != Collect {
 		return Commit{}
 	}
-	return Commit{t.name, purpose, mutations, t.ForgetBefore(t.now)}
+	return Commit{t.name, purpose, mutations, t.forgetBefore(t.now)}
 }
 
-// ForgetBefore returns the argument of gossipstate.State.Prepare for a commit at now.
-func (e *Engine) ForgetBefore(now time.Time) uint64 {
-	if e.clock().Suspect() {
+// ForgetBefore returns the argument of gossipstate.State.Prepare for a commit on a topic at now.
+func (e *Engine) ForgetBefore(name string, now time.Time) uint64 {
+	return e.topics[name].forgetBefore(now)
+}
+
+func (t *topic) forgetBefore(now time.Time) uint64 {
+	if t.clock().Suspect() || t.isCutOff() {
 		return 0
 	}
-	return uint64(max(0, e.node.Wall(now).Add(-e.cfg.TombstoneTTL).UnixMilli()))
+	return uint64(max(0, t.node.Wall(now).Add(-t.cfg.TombstoneTTL).UnixMilli()))
 }
 
 // RequestSync schedules a sync for Ready.Sync: with the named peer if it is connected, and otherwise with a random holder.

@@ -54,8 +54,8 @@ func (id writeID) compare(other writeID) int {
 }
 
 // isNewer reports whether a was written after b. If b nevertheless beats a, then either the two were concurrent, or a
-// was written after b had been dropped and did not continue from b's clock: a's author ran an older release, had yet to
-// learn the dropped clock, or has overwritten a late write. No node can tell which, so none counts a as replaced.
+// was written after b had been dropped and did not continue from b's clock: a was stored before release 0.6, or its author
+// had yet to learn the dropped clock, or has overwritten a late write. No node can tell which, so none counts a as replaced.
 func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(b).Time() }
 
 // NoteDroppedTime records the origin.Write.Time of an entry that has left the state. The latest is stored, because a
@@ -68,13 +68,12 @@ func (t *topic) DroppedTime() uint64 { return t.droppedTime.value }
 
 // receipts holds what a node has received, apart from what its copies show.
 type receipts struct {
-	marks      map[wire.ID][]mark
-	count      int                       // of marks
-	sum        uint64                    // of their checksums
-	undecided  []writeID                 // sorted; writes that do not count as received although a mark or a copy covers them
-	extra      map[writeID]origin.Source // adopted writes that count as received although no mark or copy covers them
-	lastWrites []writeID                 // sorted; see noteLastWrites
-	changed    bool                      // since the last Save
+	marks     map[wire.ID][]mark
+	count     int                       // of marks
+	sum       uint64                    // of their checksums
+	undecided []writeID                 // sorted; writes that do not count as received although a mark or a copy covers them
+	extra     map[writeID]origin.Source // adopted writes that count as received although no mark or copy covers them
+	changed   bool                      // since the last Save
 }
 
 func (r *receipts) add(m mark) {
@@ -178,8 +177,6 @@ const (
 func (t *topic) received(w *sourced) evidence {
 	id := idOf(w.Record)
 	switch _, extra := t.receipts.extra[id]; {
-	case t.receipts.precedesLastWrite(id, t.wall()):
-		return certain
 	case t.receipts.isUndecided(id):
 		return noEvidence
 	case extra:

@@ -58,7 +58,6 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	errClock := t.loadDroppedClocks(read)
 	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
 	if e.cfg.Trusted {
-		t.noteLastWrites()
 		t.resumeDisputes()
 	}
 	t.loadOwn()
@@ -220,10 +219,11 @@ func (t *topic) encodeReceipts() []byte {
 		extra = append(extra, storedExtra{id, r.extra[id]})
 	}
 	b := appendRows(appendRows(nil, r.all()), r.undecided)
-	return appendRows(appendRows(b, extra), r.lastWrites)
+	return appendRows(b, extra)
 }
 
 // decodeReceipts ignores a damaged record, because peers have the marks too. A store of release 0.4 has legacy marks instead.
+// Releases up to 0.7 appended a fourth list, which is ignored.
 func (t *topic) decodeReceipts(b []byte) {
 	r := &t.receipts
 	var marks []mark
@@ -233,7 +233,6 @@ func (t *topic) decodeReceipts(b []byte) {
 	} else if cmp.Or(takeRows(&b, &marks, maxMarks), takeRows(&b, &r.undecided, maxExceptions), takeRows(&b, &extra, maxExceptions)) != nil {
 		return
 	}
-	_ = takeRows(&b, &r.lastWrites, maxExceptions) // without them, the node only counts fewer writes
 	for _, m := range marks {
 		r.add(m)
 	}

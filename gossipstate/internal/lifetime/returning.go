@@ -10,7 +10,7 @@ import (
 )
 
 // This file decides which of its own shared keys a node gives up when it returns: those that other nodes may have
-// deleted without keeping a tombstone for it. That is needed only in an open network, or if members run older releases.
+// deleted without keeping a tombstone for it. That is needed only if this node or other members do not review.
 // For example, in an open network:
 //
 //  1. Node A writes key k, and is switched off for longer than ForgetAfter.

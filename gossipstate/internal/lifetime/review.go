@@ -133,7 +133,7 @@ func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) 
 	case e.node.Peer(peer).Reviews:
 		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
 	case isMember:
-		t.syncedWithOlder()
+		t.syncedWithoutReport()
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (t *topic) hidesUnknown(p pin, theirs *peerView) bool {
 type peerView struct {
 	peer      wire.ID
 	marks     map[wire.ID][]mark // including marks for the copies that the peer holds
-	holds     map[wire.ID]bool   // nil for an older release
+	holds     map[wire.ID]bool   // nil for a peer that does not review
 	gaps      map[wire.ID]bool
 	undecided map[writeID]bool
 	orphans   map[uint64]writeID // by key

@@ -48,6 +48,7 @@ func (p progress) settled() time.Time { return later(p.upTo, p.newAfter) }
 type horizon struct {
 	settled time.Time // changes from before this are settled
 	others  bool      // the topic has another holder that is not forgotten
+	inTouch bool      // see isInTouch
 }
 
 // updateHorizons recomputes the members' progress and each topic's horizon, a few times per settleTime.
@@ -59,8 +60,9 @@ func (e *Engine) updateHorizons() {
 		e.updateProgress()
 	}
 	own := earlier(e.now.Add(-e.settleTime()), e.node.Stored())
+	forgotten := e.forgottenAt()
 	for _, t := range e.sorted {
-		h := horizon{settled: own}
+		h := horizon{settled: own, inTouch: t.isInTouch(forgotten)}
 		for id, p := range e.progress {
 			if !e.node.Lacks(id, t.name) {
 				h.settled, h.others = earlier(h.settled, p.settled()), h.others || !e.Remembers(id)
@@ -69,6 +71,34 @@ func (e *Engine) updateHorizons() {
 		t.horizon = h
 	}
 }
+
+// isInTouch reports whether at least half of the other holders are present, so that the rest of the network learns of a
+// tombstone that this node drops. A member that has left or was forgotten counts as absent: it may be running elsewhere.
+func (t *topic) isInTouch(forgotten map[wire.ID]time.Time) bool {
+	present, absent := 0, 0
+	for id, p := range t.progress {
+		switch {
+		case t.node.Lacks(id, t.name):
+		case p.away:
+			absent++
+		default:
+			present++
+		}
+	}
+	for id := range forgotten {
+		if _, counted := t.progress[id]; !counted && (t.access == nil || t.access.Member(id)) {
+			absent++
+		}
+	}
+	if present == 0 && t.receipts.count > 0 {
+		return false // the marks of other writers outlast their quarantine
+	}
+	return present >= absent
+}
+
+// isCutOff reports whether this node must keep its tombstones whatever their age. Dropping one raises the versions of all
+// keys that the node then creates, and those would beat later writes of the nodes that it cannot reach.
+func (t *topic) isCutOff() bool { return t.cfg.Trusted && t != t.members && !t.horizon.inTouch }
 
 func (e *Engine) updateProgress() {
 	next := make(map[wire.ID]progress, len(e.progress))
@@ -164,7 +194,7 @@ func (e *Engine) needsProgress() bool {
 
 // isAwaited reports whether some holder may still lack a tombstone.
 func (t *topic) isAwaited(e *wire.Entry) bool {
-	return !t.isSettled(t.writtenAt(e)) && e.Written >= t.ForgetBefore(t.now)
+	return !t.isSettled(t.writtenAt(e)) && e.Written >= t.forgetBefore(t.now)
 }
 
 func (t *topic) isSettled(changed time.Time) bool { return changed.Before(t.horizon.settled) }

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Ending is the reason for a tombstone that no client has written. Releases before 0.5 and open networks give none.
+// Ending is the reason for a tombstone that no client has written. Those of open networks, and those stored before release 0.5, have none.
 type Ending uint64
 
 const (
@@ -102,7 +102,7 @@ func varintField(ext []byte, number protowire.Number) (value uint64, found bool)
 	return 0, false
 }
 
-// lacksTime reports whether w is a tombstone with which an older keeper may have ended a value at any later time.
+// lacksTime reports whether w is a tombstone with which a keeper of an earlier release may have ended a value at any later time.
 func (w Write) lacksTime() bool {
 	_, withdrawal := Written(w.entry)
 	return w.Copy && w.entry.Tombstone && !withdrawal && len(w.source) == 0

@@ -90,8 +90,9 @@ func (u *Uplink) Sent(topic string, peer wire.ID, bytes int, now time.Time) {
 	u.sample, u.sampled = Flow{Start: now, Last: now}, peer
 }
 
-// Admits reports whether a peer with which transfers are slow may get another part of a large write.
-func (u *Uplink) Admits(topic string, peer wire.ID, now time.Time) bool {
+// Admits reports whether a peer with which transfers are slow may get another part of a large write. isLeaf means that the node's
+// pushes have already shown its uplink to be the slow part.
+func (u *Uplink) Admits(topic string, peer wire.ID, isLeaf bool, now time.Time) bool {
 	if now.Sub(u.turnAt) > rateFor {
 		u.together = 0
 	}
@@ -102,7 +103,11 @@ func (u *Uplink) Admits(topic string, peer wire.ID, now time.Time) bool {
 		u.alone, u.samplesAlone = 0, 0
 	}
 	switch {
-	case u.turn == Key{topic, peer}, u.together == 0, u.together >= SlowRate:
+	case u.turn == Key{topic, peer}:
+		return true
+	case isLeaf:
+		return false
+	case u.together == 0, u.together >= SlowRate:
 		return true
 	case u.samplesAlone < minSamples:
 		return false

@@ -85,9 +85,12 @@ func NewNeighbours(self wire.ID, wanted int, rng *rand.Rand) *Neighbours {
 }
 
 // Open returns the peers to open a beat stream to now. The caller must call Opened for each when the attempt ends.
+//
+// The stream of a dead neighbour stays until its connection ends, in case the neighbour returns. But it does not count: refutations
+// travel only between neighbours, and a mass failure leaves some nodes without any.
 func (n *Neighbours) Open(v View) []*Peer {
 	var peers []*Peer
-	for have := v.Peers.Neighbours(nil); n.opening+have < n.wanted; n.opening++ {
+	for have := v.Peers.Neighbours(v.isLiving); n.opening+have < n.wanted; n.opening++ {
 		p := n.Candidate(v)
 		if p == nil {
 			break
@@ -138,11 +141,14 @@ func (n *Neighbours) Opened() { n.opening-- }
 func (n *Neighbours) Candidate(v View) *Peer {
 	others := 0
 	for _, p := range v.Peers {
-		if p.TakesBeats && !p.Shortcut {
+		if p.TakesBeats && !p.Shortcut && v.isLiving(p) {
 			others++
 		}
 	}
-	eligible := func(p *Peer) bool { return p.mayOpenBeats(v.Now) && (!p.Shortcut || others < n.wanted) }
+	lacksStreams := v.Peers.Neighbours(nil) < n.wanted
+	eligible := func(p *Peer) bool {
+		return p.mayOpenBeats(v.Now) && (!p.Shortcut || others < n.wanted) && (v.isLiving(p) || lacksStreams)
+	}
 	if p := v.Peers.Random(n.rng, func(p *Peer) bool { return eligible(p) && v.Now.Sub(p.lostAt) >= liveness.GuestReturn }); p != nil {
 		return p
 	}
@@ -163,7 +169,7 @@ func (n *Neighbours) Admits(v View, p *Peer, outbound bool) bool {
 func (n *Neighbours) hasSlot(v View, p *Peer) bool {
 	slots, taken := n.wanted*NeighboursMax/NeighboursWanted, 0
 	for _, other := range v.Peers {
-		if other.Stream != nil || other.hasReservation(v.Now) {
+		if (other.Stream != nil || other.hasReservation(v.Now)) && v.isLiving(other) {
 			taken++
 		}
 	}

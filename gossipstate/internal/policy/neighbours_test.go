@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func (f *fixture) neighbours(self int) *Neighbours {
@@ -156,4 +158,24 @@ func TestShortcutsBecomeNeighboursOnlyIfThereAreTooFewOtherPeers(t *testing.T) {
 		require.Len(t, opened, NeighboursWanted)
 		require.Equal(t, wantShortcuts, slices.ContainsFunc(opened, func(p *Peer) bool { return p.Shortcut }))
 	}
+}
+
+func TestDeadNeighboursAreReplacedWhileTheirStreamsLast(t *testing.T) {
+	now, dead := time.Unix(1e9, 0), map[wire.ID]bool{}
+	v := View{Now: now, Established: func(wire.ID) bool { return true }, Dead: func(id wire.ID) bool { return dead[id] }}
+	for i := range NeighboursMax + 2 {
+		p := &Peer{Owner: wire.ID{byte(i + 1)}, TakesSyncs: true, TakesBeats: true}
+		if v.Peers = append(v.Peers, p); i < NeighboursMax {
+			p.StartBeats(&BeatStream{}, true, time.Second, now)
+		}
+	}
+	n, survivor := NewNeighbours(wire.ID{}, NeighboursWanted, rand.New(rand.NewPCG(1, 1))), v.Peers[NeighboursMax+1]
+	require.Empty(t, n.Open(v))
+	require.False(t, n.Admits(v, survivor, false))
+
+	for _, p := range v.Peers {
+		dead[p.Owner] = p != survivor
+	}
+	require.True(t, n.Admits(v, survivor, false))
+	require.Equal(t, []*Peer{survivor}, n.Open(v))
 }

@@ -133,6 +133,8 @@ type View struct {
 	Lived func(wire.ID) time.Duration
 	// Established reports whether an owner has priority over new owners.
 	Established func(wire.ID) bool
+	// Dead reports whether an owner has been declared dead. If it is nil, none has.
+	Dead func(wire.ID) bool
 	// Lacks reports whether a member is known not to hold a topic. If it is nil, none is.
 	Lacks func(Key) bool
 	// Arriving reports whether a slow transfer is bringing a copy. If it is nil, none is.
@@ -140,6 +142,8 @@ type View struct {
 	// CatchingUp is set while a series of slow transfers is bringing all that the node lacks, and Downloading during each.
 	CatchingUp, Downloading bool
 }
+
+func (v View) isLiving(p *Peer) bool { return v.Dead == nil || !v.Dead(p.Owner) }
 
 // share returns how much of limit is available on behalf of owner: all of it for an established owner, half for a new one.
 func (v View) share(owner wire.ID, limit int) int {

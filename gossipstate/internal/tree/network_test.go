@@ -105,6 +105,51 @@ func (n *network) publish() {
 	}
 }
 
+func (n *network) carryLists() {
+	for _, m := range n.members {
+		m.node.Topic = wire.Members
+	}
+}
+
+// avoid makes member i publish that it avoids some of its peers.
+func (n *network) avoid(i int, peers ...int) {
+	list := graph.List{Peers: slices.Clone(n.graph.List(n.members[i].id).Peers)}
+	for k, p := range list.Peers {
+		list.Peers[k].Avoid = slices.ContainsFunc(peers, func(j int) bool { return n.members[j].id.Short() == p.ID })
+	}
+	n.graph.Set(n.members[i].id, list)
+}
+
+// newGraph returns a network with the given connections, whose members have published their peers.
+func newGraph(size int, edges ...[2]int) *network {
+	n := newNetwork(size)
+	for _, e := range edges {
+		n.connect(e[0], e[1])
+	}
+	n.publish()
+	return n
+}
+
+// receivers returns the members to which the next frames of member i carry changes, sorted. It does not deliver them.
+func (n *network) receivers(i int) (members []int) {
+	for _, f := range n.members[i].Frames(n.now) {
+		if len(f.Messages)+len(f.Updates) > 0 {
+			members = append(members, numberOf(f.To))
+		}
+	}
+	slices.Sort(members)
+	return members
+}
+
+// pass makes member i take the next message of an owner from a peer, and returns to whom it sends that.
+func (n *network) pass(i, owner, from int) []int {
+	m, id := n.members[i], n.members[owner].id
+	message := messageOf(id, m.held[id]+1)
+	message.Data = append(message.Data, make([]byte, n.padding)...)
+	m.take(message, n.members[from].id, n.now)
+	return n.receivers(i)
+}
+
 // newOverlay returns a network that consists of three random rings, whose members have published their peers.
 func newOverlay(size int) *network {
 	n, rng := newNetwork(size), rand.New(rand.NewPCG(1, 2))

@@ -15,9 +15,10 @@ import (
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }
 
-func TestEachChangeOfABusyTopicOnOneSiteArrivesOnce(t *testing.T) {
+func TestEachLargeChangeArrivesOnce(t *testing.T) {
 	for _, size := range []int{3, 20, 100} {
 		n := newOverlay(size)
+		n.padding = secondCopyBytes
 		for i := range size {
 			n.write(i, 20*time.Millisecond)
 			require.Zero(t, n.behind(i, 1))
@@ -31,18 +32,24 @@ func TestEachChangeOfABusyTopicOnOneSiteArrivesOnce(t *testing.T) {
 func TestSecondCopiesAreSentOnlyWhereTheyAreWorthTheirCost(t *testing.T) {
 	const size = 40
 	for name, c := range map[string]struct {
-		quiet           bool
-		distance        time.Duration
-		padding, copies int
+		quiet, waitsForCPU, lists bool
+		padding, copies           int
 	}{
-		"quiet topic on one site": {quiet: true, copies: 2},
-		"busy topic on one site":  {copies: 1},
-		"busy topic, far apart":   {distance: 40 * time.Millisecond, copies: 2},
-		"large message":           {quiet: true, distance: 40 * time.Millisecond, padding: secondCopyBytes, copies: 1},
+		"busy topic":                {copies: 2},
+		"busy topic, short of CPU":  {waitsForCPU: true, copies: 1},
+		"quiet topic, short of CPU": {quiet: true, waitsForCPU: true, copies: 2},
+		"a value of 15 kB":          {padding: 15_000, copies: 2},
+		"large message":             {quiet: true, padding: secondCopyBytes, copies: 1},
+		"a list of round trips":     {quiet: true, lists: true, copies: 1},
 	} {
 		n := newOverlay(size)
-		n.quiet, n.distance, n.padding = c.quiet, c.distance, c.padding
-		n.publish()
+		n.quiet, n.padding = c.quiet, c.padding
+		if c.waitsForCPU {
+			n.waitForCPU()
+		}
+		if c.lists {
+			n.carryLists()
+		}
 		n.write(0, 2*time.Second)
 		require.Zero(t, n.behind(0, 1), name)
 		require.LessOrEqual(t, n.updates, c.copies*(size-1), name)
@@ -62,6 +69,7 @@ func TestSecondParentsPassAnyFrozenMemberBeforeARepair(t *testing.T) {
 
 func TestGraftsGoAroundFrozenMembersAndEndAfterTheyThaw(t *testing.T) {
 	n := newOverlay(200)
+	n.carryLists() // those have no second copies
 	frozen := n.members[0].peers[:3]
 	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = true
@@ -115,6 +123,7 @@ func TestListsReachMembersOutsideTheGraphWithoutAFlood(t *testing.T) {
 
 func TestAConnectionOutsideTheGraphCarriesNoDuplicates(t *testing.T) {
 	n := newOverlay(20)
+	n.padding = secondCopyBytes
 	for i := range 10 {
 		n.connect(i, 10+i)
 	}

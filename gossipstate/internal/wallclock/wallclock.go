@@ -33,12 +33,10 @@ type Verdict struct {
 	Skewed    bool      // it differs from the other members' clocks by the limit or more
 	Own       time.Time // what it shows
 	Agreed    time.Time // a time that both it and the other members' clocks have reached; see also Guard.Follow
-	Likely    time.Time // the neighbours' time if several of them outvote it, and otherwise Agreed
 
 	Uptime     time.Duration // since the process started; a wrong clock or a step does not affect it
 	Compared   bool          // a neighbour's clock has been seen since the start
-	Correction time.Duration // what to add to an expiry that was computed from Own
-	Lead       time.Duration // how far ahead several neighbours have found it, or 0; see Guard.Resume
+	Correction time.Duration // what to add to an expiry that was computed from Own; never negative
 }
 
 // Suspect reports whether the clock is wrong or may be.
@@ -54,10 +52,8 @@ type Guard struct {
 	alone    bool
 
 	offset     time.Duration // ahead of the other members
-	offsetEnds time.Duration // the uptime at which offset falls back to lead
+	offsetEnds time.Duration // the uptime at which offset falls back to 0
 	settled    time.Duration // the uptime from which comparisons count
-	outvoted   bool          // offset is from several neighbours, and the clock has not been stepped since
-	lead       time.Duration // see Resume
 
 	memberStart time.Time // what the followed member's clock showed at uptime 0; zero if none is followed
 }
@@ -75,30 +71,24 @@ func New(limit, checkWithin time.Duration, start time.Time) *Guard {
 	return &Guard{limit: limit, checkWithin: checkWithin, last: Reading{Wall: start}}
 }
 
-// Resume takes the Verdict.Lead of the previous process. Call it before any other method.
-//
-// A fast writer stamps expiries that its own clock may already have passed. It must therefore remember its lead until
-// neighbours show a smaller one, however long that takes. If the clock was corrected while the node was down, keys
-// expire late until then. The lead is not subtracted from new expiries, since it may be out of date.
-func (g *Guard) Resume(lead time.Duration) { g.lead, g.offset, g.offsetEnds = lead, lead, skewLasts }
+// Assume makes the clock count as ahead by lead until the first comparison, for at most an hour. Call it before any other
+// method.
+func (g *Guard) Assume(lead time.Duration) { g.offset, g.offsetEnds = lead, skewLasts }
 
-// Compared records by how much the clock is ahead of the clocks of the given number of neighbours.
-func (g *Guard) Compared(offset time.Duration, neighbours int, now Reading) {
+// Compared records by how much the clock is ahead of the neighbours' clocks.
+func (g *Guard) Compared(offset time.Duration, now Reading) {
 	g.alone, g.memberStart = false, time.Time{}
 	if g.advance(now); now.Uptime < g.settled {
 		return
 	}
 	g.compared, g.checked = true, true
-	g.offset, g.offsetEnds, g.outvoted = offset, now.Uptime+skewLasts, neighbours > 1
-	if g.outvoted || offset < g.lead {
-		g.lead = max(0, offset)
-	}
+	g.offset, g.offsetEnds = offset, now.Uptime+skewLasts
 }
 
 // Follow records a member's time, for a node that has no neighbours. Until the next comparison, Agreed is that time
 // whenever the wall clock differs from it by the limit or more, in either direction.
 func (g *Guard) Follow(member time.Time, now Reading) {
-	g.memberStart, g.offset, g.lead = member.Add(-now.Uptime), 0, 0
+	g.memberStart, g.offset = member.Add(-now.Uptime), 0
 }
 
 // Alone records that there is no other member to wait for. Steps are then accepted, but a known skew remains.
@@ -109,18 +99,15 @@ func (g *Guard) advance(now Reading) {
 	step := now.Wall.Sub(g.last.Wall) - (now.Uptime - g.last.Uptime)
 	g.last = now
 	if now.Uptime >= g.offsetEnds {
-		g.offset, g.outvoted = g.lead, false
+		g.offset = 0
 	}
 	if step.Abs() < g.limit {
 		return
 	}
-	g.settled, g.outvoted = now.Uptime+settleAfter, false
-	if step < 0 { // a step forward may be a suspension, which adds nothing to the lead
-		g.lead = max(0, g.lead+step)
-	}
+	g.settled = now.Uptime + settleAfter
 	g.offset, g.offsetEnds = g.offset+step, now.Uptime+skewLasts
 	if g.alone {
-		g.offset = g.lead
+		g.offset = 0
 	}
 }
 
@@ -131,31 +118,22 @@ func (g *Guard) Judge(now Reading) Verdict {
 		Unchecked: !g.checked && now.Uptime < g.checkWithin, Own: now.Wall, Agreed: now.Wall,
 		Uptime: now.Uptime, Compared: g.compared, Correction: g.correction(),
 	}
-	if g.lead >= g.limit {
-		v.Lead = g.lead
-	}
 	if g.offset.Abs() >= g.limit {
 		v.Skewed, v.Agreed = true, now.Wall.Add(-max(0, g.offset))
 	}
 	if member := g.memberStart.Add(now.Uptime); !g.memberStart.IsZero() && member.Sub(now.Wall).Abs() >= g.limit {
 		v.Agreed = member
 	}
-	if v.Likely = v.Agreed; v.Skewed && g.outvoted {
-		v.Likely = now.Wall.Add(-g.offset)
-	}
 	return v
 }
 
-// correction returns Verdict.Correction. One neighbour, or a step that no neighbour has judged yet, does not show which
-// clock is wrong. The later one then counts, so that no key expires early.
+// correction returns Verdict.Correction. A comparison does not show which clock is wrong, because most neighbours can be
+// wrong together, such as after a power cut. The later clock therefore counts, so that no key expires early.
 func (g *Guard) correction() time.Duration {
-	switch {
-	case g.offset.Abs() < g.limit:
+	if g.offset > -g.limit {
 		return 0
-	case g.outvoted, g.offset < 0:
-		return transitAllowance - g.offset
 	}
-	return 0
+	return transitAllowance - g.offset
 }
 
 // CompareWith takes in the clocks of the live neighbours among members. alone is whether there will be none.
@@ -167,7 +145,7 @@ func (g *Guard) CompareWith(members []liveness.Member, alone bool, now Reading) 
 		}
 	}
 	if len(offsets) > 0 {
-		g.Compared(Median(offsets), len(offsets), now)
+		g.Compared(Median(offsets), now)
 	} else if alone {
 		g.Alone()
 	}

@@ -15,7 +15,7 @@ import { InviteError } from './invite.js'
 const SYNCING = 2, EMPTY = 3, CUT_OFF = 4, NOT_ADMITTED = 5
 
 /**
- * Reports whether a node counts as current. Older releases send 0, which counts, as does an unknown value.
+ * Reports whether a node counts as current. An unknown value counts, as does 0.
  *
  * @param {number} contact from the node's hello
  */

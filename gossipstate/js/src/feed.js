@@ -28,7 +28,7 @@ export class NotServedError extends Error {
   constructor({ status, topics, limit }) {
     super(LIMITS.has(limit)
       ? `it has no room for another reader of the topic: ${LIMITS.get(limit)}`
-      : 'it has no room for another reader of the topic, or does not hold it')
+      : 'it does not hold the topic; ask its operator to join it, or for a new link')
     this.status = status
     this.topics = topics
   }

@@ -11,7 +11,7 @@ export const IDLE_TIMEOUT = 20_000
 const ACK_BYTES = 2048
 /** The first byte of a compressed frame. */
 const DEFLATED = 1
-/** How much a node of an older release, which waits for no acknowledgements, may be ahead of the reader. */
+/** How much a node that waits for no acknowledgements may be ahead of the reader. */
 const MAX_BUFFER = 32 << 20
 
 /** @param {Uint8Array} deflated */

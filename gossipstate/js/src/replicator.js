@@ -253,7 +253,7 @@ export class Replicator {
     try {
       await redeem(connection, invite, self.raw, signal)
     } catch (error) {
-      if (/** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error // an older node still serves a member
+      if (/** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error // a node without invites still serves a member
     }
     this.#joined = connection
   }
@@ -441,7 +441,9 @@ export class Replicator {
   #reason(connection, cause) {
     if (!connection) return describe(cause)
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
-    return connection.status === 'open' || cause instanceof NotServedError ? describe(cause) : 'the connection was closed'
+    return connection.status === 'open' || cause instanceof NotServedError
+      ? describe(cause)
+      : 'the connection was closed; from the Internet, a client needs an invite, a published topic or a node that runs with --open'
   }
 
   /**

@@ -20,7 +20,7 @@ import { compare, compareBytes, MEMBERS } from './wire.js'
 export const peerIdOf = (owner) => peerIdFromPublicKey(publicKeyFromRaw(hexToBytes(owner))).toString()
 
 const ACCUSATION_SIZE = 69, EARLY = 2
-/** How long nodes before 0.5, which give no reports, may take to adopt an entry whose owner has lost its rights, in ms. */
+/** How long nodes that give no reports may take to adopt an entry whose owner has lost its rights, in ms. */
 const ADOPTION_TIME = 60_000
 /** How long after its expiry a reader hides a key, in ms. It cannot tell whether the writer still runs. */
 const READER_EXPIRY_LAG = 60_000
@@ -70,7 +70,7 @@ export class View {
   #visible = new Map()
   /** @type {Map<string, Write>} the winning tombstones of shared keys that other owners have written too */
   #deletions = new Map()
-  /** @type {Map<string, { since: number, until: number }>} the keys that wait for a successor; until is for older nodes */
+  /** @type {Map<string, { since: number, until: number }>} the keys that wait for a successor; until is for nodes without reports */
   #pinned = new Map()
   #syncedFrom = -Infinity
   #networkTime = 0

@@ -79,8 +79,8 @@ export function call(socketPath, method, path, body, agent = false) {
   })
 }
 
-export async function startTestnet(defer, size) {
-  const dir = await scratch(defer), program = await binary(dir)
+export async function startTestnet(defer, size, otherProgram = undefined) {
+  const dir = await scratch(defer), program = otherProgram ?? await binary(dir)
   const cli = async (...args) => (await run(program, args, { env: environment(dir) })).stdout
   defer(() => cli('testnet', 'down'))
   const lines = await cli('testnet', 'up', '-n', String(size), '--browsers', '--json', '--timeout', '2m')
@@ -90,7 +90,7 @@ export async function startTestnet(defer, size) {
     call: (...args) => call(n.api, ...args),
     set: (key, ...args) => call(n.api, 'PUT', `/v1/state/${key}`, ...args),
   }))
-  return { cli, nodes, options: { network: 'testnet-default', peers: [nodes[0].tcp], timeout: DEADLINE } }
+  return { dir, cli, nodes, options: { network: 'testnet-default', peers: [nodes[0].tcp], timeout: DEADLINE } }
 }
 
 /** Collects what an iterator yields, in the background. */

@@ -39,6 +39,9 @@ type Result struct {
 	// Curve is the share reached over time, from the write to the end of the longest run. It has a point for each round, or for
 	// P2PNode for each 10 ms. A curve that would exceed 500 points is sampled less often after its first 250.
 	Curve []CurvePoint `json:"curve"`
+	// Percentiles are the mean times in seconds to reach 1 %, 2 % and so on of the live nodes, as far as every run got. Unlike Curve,
+	// which averages shares, they agree with Half, Most and All.
+	Percentiles []float64 `json:"percentile_seconds,omitempty"`
 }
 
 // Milestone is the time from the write until a share of the live nodes had the update.
@@ -65,6 +68,11 @@ func summarize(cfg *Config, traces []trace, step time.Duration) Result {
 		r.IntervalSeconds = cfg.Interval.Seconds()
 	}
 	r.Half, r.Most, r.All = milestone(cfg, traces, step, 50), milestone(cfg, traces, step, 99), milestone(cfg, traces, step, 100)
+	for percent := 1; percent <= 100; percent++ {
+		if m := milestone(cfg, traces, step, percent); m != nil {
+			r.Percentiles = append(r.Percentiles, m.Seconds)
+		}
+	}
 	live, last, messages := cfg.live(), 0, uint64(0)
 	for _, t := range traces {
 		last, messages = max(last, len(t.reached)-1), messages+t.messages

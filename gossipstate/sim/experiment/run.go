@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate/sim/epidemic"
+	"github.com/p2pnode/p2pnode/gossipstate/sim/internal/epidemic"
 )
 
 // maxRounds ends a run of a round-based model that has not reached all nodes.

@@ -1,6 +1,8 @@
 // Package atomicfile writes files so that a crash leaves either the old or the new content. Each function returns once the content and
 // the name are on disk. Files have mode 0600. Windows cannot replace a file that is being read, so a replacement is retried there for
 // up to two seconds.
+//
+// Not a supported API: it may change in any release.
 package atomicfile
 
 import (

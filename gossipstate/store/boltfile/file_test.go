@@ -207,3 +207,12 @@ func TestAFileWithLargePagesPassesTheCheck(t *testing.T) {
 	require.NoError(t, f.Close())
 	requireCount(t, openAt(t, path), 210)
 }
+
+func TestOpenLeavesAStagedCopyBesideTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state.db")
+	require.NoError(t, os.WriteFile(path+".new", []byte("a user's copy"), 0o600))
+	f, err := Open(path, Options{})
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+	require.FileExists(t, path+".new")
+}

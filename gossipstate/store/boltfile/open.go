@@ -3,6 +3,8 @@
 // bbolt trusts its pages: a bad one causes a panic, an endless loop or a fault in mapped memory. [Open] therefore checks every page
 // before bbolt maps the file, and a fault in a later transaction becomes an error. Values have no checksum unless the caller adds one,
 // and buckets must not be nested. Errors of a full disk or an exhausted quota match syscall.ENOSPC.
+//
+// Not a supported API: it may change in any release.
 package boltfile
 
 import (
@@ -25,8 +27,9 @@ import (
 const (
 	fileMode = 0o600
 
-	// tempSuffix ends the name of a file that replaces the real one when it is complete.
-	tempSuffix = ".new"
+	// tempSuffix ends the name of a file that replaces the real one when it is complete. Open deletes such a file, so
+	// the name is none that a person would choose.
+	tempSuffix = ".p2pnode-tmp"
 
 	// lockSuffix ends the name of a file that is locked in place of the real one.
 	lockSuffix = ".held"

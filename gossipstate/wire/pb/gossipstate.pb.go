@@ -1460,11 +1460,9 @@ type PushFrame struct {
 	Updates       []*Update              `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"` // none has "more"
 	Haves         []byte                 `protobuf:"bytes,3,opt,name=haves,proto3" json:"haves,omitempty"`     // a short ID and a varint version, repeated: what the sender has pushed to other peers
 	Grafts        []byte                 `protobuf:"bytes,4,opt,name=grafts,proto3" json:"grafts,omitempty"`   // likewise: owners to push to the sender, and the versions up to which it lacks no message
-	Prunes        []byte                 `protobuf:"bytes,5,opt,name=prunes,proto3" json:"prunes,omitempty"`   // short IDs; unused since version 4 of the stream
 	Ask           uint64                 `protobuf:"varint,6,opt,name=ask,proto3" json:"ask,omitempty"`        // if not 0, the receiver sends this number as "ack" on its own stream
 	Ack           uint64                 `protobuf:"varint,7,opt,name=ack,proto3" json:"ack,omitempty"`
 	Messages      [][]byte               `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"` // gossipsub messages: seqno (8 bytes) | signature (64 bytes) | an encoded Update
-	Vias          []byte                 `protobuf:"bytes,9,opt,name=vias,proto3" json:"vias,omitempty"`         // empty, or a short ID for each message; unused since version 4 of the stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1527,13 +1525,6 @@ func (x *PushFrame) GetGrafts() []byte {
 	return nil
 }
 
-func (x *PushFrame) GetPrunes() []byte {
-	if x != nil {
-		return x.Prunes
-	}
-	return nil
-}
-
 func (x *PushFrame) GetAsk() uint64 {
 	if x != nil {
 		return x.Ask
@@ -1551,13 +1542,6 @@ func (x *PushFrame) GetAck() uint64 {
 func (x *PushFrame) GetMessages() [][]byte {
 	if x != nil {
 		return x.Messages
-	}
-	return nil
-}
-
-func (x *PushFrame) GetVias() []byte {
-	if x != nil {
-		return x.Vias
 	}
 	return nil
 }
@@ -2007,17 +1991,16 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x03age\x18\x03 \x01(\x04R\x03age\x120\n" +
 	"\x04beat\x18\x04 \x01(\v2\x1c.p2pnode.gossipstate.v1.BeatR\x04beat\"$\n" +
 	"\bSyncDone\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04moreJ\x04\b\x01\x10\x02\"\xf5\x01\n" +
+	"\x04more\x18\x02 \x01(\bR\x04moreJ\x04\b\x01\x10\x02\"\xd5\x01\n" +
 	"\tPushFrame\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x128\n" +
 	"\aupdates\x18\x02 \x03(\v2\x1e.p2pnode.gossipstate.v1.UpdateR\aupdates\x12\x14\n" +
 	"\x05haves\x18\x03 \x01(\fR\x05haves\x12\x16\n" +
-	"\x06grafts\x18\x04 \x01(\fR\x06grafts\x12\x16\n" +
-	"\x06prunes\x18\x05 \x01(\fR\x06prunes\x12\x10\n" +
+	"\x06grafts\x18\x04 \x01(\fR\x06grafts\x12\x10\n" +
 	"\x03ask\x18\x06 \x01(\x04R\x03ask\x12\x10\n" +
 	"\x03ack\x18\a \x01(\x04R\x03ack\x12\x1a\n" +
-	"\bmessages\x18\b \x03(\fR\bmessages\x12\x12\n" +
-	"\x04vias\x18\t \x01(\fR\x04vias\"\xed\x02\n" +
+	"\bmessages\x18\b \x03(\fR\bmessagesJ\x04\b\x05\x10\x06J\x04\b\t\x10\n" +
+	"\"\xed\x02\n" +
 	"\tBeatFrame\x127\n" +
 	"\x05hello\x18\x01 \x01(\v2!.p2pnode.gossipstate.v1.BeatHelloR\x05hello\x12<\n" +
 	"\x06digest\x18\x02 \x01(\v2$.p2pnode.gossipstate.v1.SignedDigestR\x06digest\x122\n" +

@@ -1,22 +1,20 @@
 package admission
 
-// This file keeps the state of another network out of the one that a node joins.
+// This file decides whether a store holds the state of the network that a node joins.
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
@@ -30,44 +28,113 @@ type linkRecord struct {
 	Origin  bool      `json:"origin"`  // the node has entered its network by a link
 }
 
-// storeFacts is what decides whether a node may follow a link with its store.
+// storeFacts is what a store shows about its use.
 type storeFacts struct {
-	used     bool // it has a copy on members
-	isMember bool // it has that of another node, which a reader does not get
-	link     linkRecord
+	used       bool            // it has a copy on members
+	others     []peer.ID       // the other owners of such copies, which a reader does not get
+	generation wire.Generation // of the node's own copy there; 0 if it has none
+	hasKeys    bool            // it has an entry on a topic other than members
+
+	link          linkRecord
+	hasLinkRecord bool
+	// linkUnknown means that a release before 0.7 has used the store last, and so has not recorded its link.
+	linkUnknown bool
 }
+
+func (f *storeFacts) isMember() bool { return len(f.others) > 0 }
 
 // readFacts examines the store of the node self. st may be nil.
 func readFacts(st *store.Store, self peer.ID) (f storeFacts, err error) {
 	if st == nil {
 		return f, nil
 	}
-	if record, _ := st.Local(linkRecordName); json.Unmarshal(record, &f.link) != nil {
-		f.link = linkRecord{} // a damaged record is treated like a missing one
+	record, _ := st.Local(linkRecordName)
+	if f.hasLinkRecord = record != nil; json.Unmarshal(record, &f.link) != nil {
+		f.link = linkRecord{} // a damaged record is treated like an empty one
 	}
 	err = st.Load(wire.Members, func(c store.Copy) error {
-		f.used, f.isMember = true, f.isMember || replica.PeerOf(c.Owner) != self
+		if f.used = true; replica.PeerOf(c.Owner) != self {
+			f.others = append(f.others, replica.PeerOf(c.Owner))
+			return nil
+		}
+		if digest, err := wire.UnmarshalDigest(c.Signed.Digest); err == nil {
+			f.generation = digest.Generation
+		}
+		f.linkUnknown = !f.hasLinkRecord && !slices.ContainsFunc(c.Entries, isAgentThatRecordsLinks)
 		return nil
 	})
+	if err != nil {
+		return f, err
+	}
+	topics, err := st.UsedTopics()
+	f.hasKeys = slices.ContainsFunc(topics, func(topic string) bool { return topic != wire.Members })
 	return f, err
 }
 
+// isAgentThatRecordsLinks reports whether e names release 0.7, which stores a linkRecord only if it has a link. Later ones always
+// store one.
+func isAgentThatRecordsLinks(e wire.Entry) bool {
+	return e.Key == "node.agent" && strings.HasPrefix(string(e.Value), "p2pnode/0.7.")
+}
+
 // CheckStore returns an error that wraps replica.ErrForeignStore if the node must set its state aside before it joins. It returns
-// a *feature.Error if the node must not start. Call it before Save.
-func (n *Network) CheckStore(self peer.ID) error {
+// a *feature.Error if the node must not start. cached are the peers in its peer cache. Call it before Save.
+func (n *Network) CheckStore(self peer.ID, cached []peer.ID) error {
+	if n.link != nil && !n.facts.used && len(cached) > 0 && !overlap(cached, membersOf(n.link.Peers)) {
+		return fmt.Errorf("the peer cache belongs to %w, whose store is gone", replica.ErrForeignStore)
+	}
 	authorities, members := n.newlyNamed()
+	if n.facts.linkUnknown && len(authorities) == 0 {
+		members = nil // it may be the store's own link, whose members have all been replaced since
+	}
 	err := replica.CheckStore(n.store, self, n.Name, authorities, members)
-	if n.link == nil || !n.facts.isMember {
+	if n.link == nil || !n.facts.isMember() {
 		return err
 	}
 	// The former peers of a member would dial it again, and could then exchange keys with the other network through it.
 	// A member that became a reader would drop the keys that it has.
 	if errors.Is(err, replica.ErrForeignStore) || len(authorities) > 0 {
-		return feature.NewError("bad-config", nil, "the link is for another network than the one whose state is in "+n.dir,
+		return feature.NewError("bad-config", n.otherName(n.Name), "the link is for another network than the one whose state is in "+n.dir,
 			"that state is unchanged, and the node has it if it runs without the link; to follow the link, choose another directory with --home")
 	}
 	return err
 }
+
+// ResolveFormer returns the network of the state that was set aside in dir, whose store is st. It returns nil unless that is the
+// state of the node self in the network that n's settings name.
+func (n *Network) ResolveFormer(dir string, st *store.Store, self peer.ID) *Network {
+	s := n.settings
+	s.Dir, s.Store = dir, st
+	former, err := Resolve(s, self)
+	former.facts.linkUnknown = false // a link that has set a store aside is not its own
+	if err != nil || former.Name != n.wanted || former.facts.generation == 0 || former.CheckStore(self, nil) != nil {
+		return nil
+	}
+	return &former
+}
+
+// StoredMembers returns the other members in the store, as it was opened.
+func (n *Network) StoredMembers() []peer.ID { return n.facts.others }
+
+// HasKeys reports whether the store holds more than the descriptions of members.
+func (n *Network) HasKeys() bool { return n.facts.hasKeys }
+
+// Supersedes reports whether n's store is to be preferred to that of other, which may be nil.
+func (n *Network) Supersedes(other *Network) bool {
+	if other == nil || n.HasKeys() != other.HasKeys() {
+		return other == nil || n.HasKeys()
+	}
+	return n.facts.generation > other.facts.generation
+}
+
+// IsSame reports whether former has n's authorities, and knows one of the peers that n's directory knows, if there are any. cached
+// are those in its peer cache.
+func (n *Network) IsSame(former *Network, self peer.ID, cached []peer.ID) bool {
+	known := slices.Concat(n.facts.others, n.facts.link.Members, cached)
+	return sameAuthorities(n.Authorities, former.Authorities) && replica.CheckStore(former.store, self, n.Name, nil, known) == nil
+}
+
+func sameAuthorities(a, b []string) bool { return overlap(a, b) || len(a)+len(b) == 0 }
 
 // newlyNamed returns the peers by which an invite or a link identifies the network. It returns none if an earlier start has
 // accepted that network, because later writes are meant for it.
@@ -89,8 +156,7 @@ func (n *Network) newlyNamed() (authorities, members []peer.ID) {
 
 // CheckLink fails unless a running node can take the addresses of another link.
 func (n *Network) CheckLink(link invite.Link, self peer.ID) error {
-	sameAuthorities := overlap(texts(link.Authorities), n.Authorities) || len(link.Authorities)+len(n.Authorities) == 0
-	if n.store != nil && link.Network == n.Name && sameAuthorities {
+	if n.store != nil && link.Network == n.Name && sameAuthorities(texts(link.Authorities), n.Authorities) {
 		err := replica.CheckStore(n.store, self, link.Network, link.Authorities, membersOf(link.Peers))
 		if !errors.Is(err, replica.ErrForeignStore) {
 			return err
@@ -100,12 +166,9 @@ func (n *Network) CheckLink(link invite.Link, self peer.ID) error {
 		"restart the node to follow the new link")
 }
 
-// BeginsWithLink reports whether the node follows a link with a store that it has never run with.
-func (n *Network) BeginsWithLink() bool { return n.link != nil && !n.facts.used }
-
 // EnteredByLink reports whether a link has brought the node into its network, at this start or an earlier one.
 func (n *Network) EnteredByLink() bool {
-	return n.facts.link.Origin || (n.link != nil && !n.facts.isMember)
+	return n.facts.link.Origin || (n.link != nil && !n.facts.isMember())
 }
 
 // Founds reports whether the node self starts a private network.
@@ -113,48 +176,24 @@ func (n *Network) Founds(self peer.ID) bool {
 	return len(n.stored.Authorities) == 0 && slices.Contains(n.Authorities, self.String())
 }
 
-// saveLink stores the linkRecord, if the node has a link and a store.
+// saveLink stores the linkRecord, if the node has a store.
 func (n *Network) saveLink() error {
-	if n.link == nil || n.store == nil {
-		return nil
+	record := n.facts.link
+	if n.link != nil {
+		record = linkRecord{Members: membersOf(n.link.Peers), Origin: n.EnteredByLink()}
 	}
-	record := linkRecord{Members: membersOf(n.link.Peers), Origin: n.EnteredByLink()}
-	if slices.Equal(record.Members, n.facts.link.Members) && record.Origin == n.facts.link.Origin {
+	if n.store == nil || n.facts.hasLinkRecord && reflect.DeepEqual(record, n.facts.link) {
 		return nil
 	}
 	encoded, err := json.Marshal(record)
 	if err == nil {
 		err = n.store.SetLocal(linkRecordName, encoded)
 	}
-	if err != nil {
+	if err != nil && n.link != nil { // without a link, a full disk must not prevent the start
 		return fmt.Errorf("remembering the link: %w", err)
 	}
-	n.facts.link = record
+	n.facts.link, n.facts.hasLinkRecord = record, true
 	return nil
-}
-
-// SetAside makes a new directory in the data directory, with which a node can run in the former network. It copies the files in
-// shared there, and then moves those in moved, in order. Files that do not exist are skipped. The store must be closed.
-func (n *Network) SetAside(shared, moved []string) (dir string, err error) {
-	if dir, err = os.MkdirTemp(n.dir, "former-network-"); err != nil {
-		return "", err
-	}
-	for _, name := range shared {
-		content, err := os.ReadFile(filepath.Join(n.dir, name))
-		if err == nil {
-			err = atomicfile.Write(filepath.Join(dir, name), content)
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	for _, name := range moved {
-		err := os.Rename(filepath.Join(n.dir, name), filepath.Join(dir, name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	return dir, errors.Join(atomicfile.SyncDir(dir), atomicfile.SyncDir(n.dir))
 }
 
 // UseStore replaces the store that was set aside with an empty one.

@@ -53,7 +53,6 @@ func TestLinkThatWillNotWorkHasAWarning(t *testing.T) {
 		webTransport              = "/ip4/11.0.0.1/udp/1/quic-v1/webtransport"
 	)
 	lan, wan := LinkCheck{Remote: true}, LinkCheck{Remote: true, Internet: true}
-	withRelay := func(agent string) LinkCheck { return LinkCheck{Members: []replica.Member{{ID: relay, Agent: agent}}} }
 	closed := LinkCheck{NoneAllowed: true, Members: []replica.Member{{ID: "member", Self: true}}}
 	for name, c := range map[string]struct {
 		check LinkCheck
@@ -66,8 +65,6 @@ func TestLinkThatWillNotWorkHasAWarning(t *testing.T) {
 		"private on the internet":   {wan, []string{private}, "own network"},
 		"a name on the internet":    {wan, []string{private, "/dns4/example.org/tcp/1"}, ""},
 		"relayed on the internet":   {wan, []string{relayed}, ""},
-		"an old relay":              {withRelay("p2pnode/0.6.0"), []string{relayed}, "refuses readers"},
-		"a later relay":             {withRelay("p2pnode/0.10.0"), []string{relayed}, ""},
 		"no readers allowed":        {closed, []string{public}, "network.max_readers"},
 		"only WebTransport":         {wan, []string{public, webTransport, private + "/ws"}, "expire"},
 		"also WebSocket":            {wan, []string{webTransport, public + "/ws"}, ""},

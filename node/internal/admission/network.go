@@ -26,8 +26,14 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
 
-// File is the name of the file in the data directory that holds a Record.
-const File = "network.json"
+// The files in the data directory that remember its network.
+const (
+	File     = "network.json"      // the Record of a private network
+	NameFile = "network-name.json" // the name of any network
+)
+
+// ErrOtherName is the cause of a refusal if the settings name a network with another name than the directory's.
+var ErrOtherName = errors.New("a network with another name")
 
 const (
 	defaultNetwork = "main"
@@ -49,6 +55,7 @@ type Record struct {
 type Settings struct {
 	Dir         string // "" for a node in memory
 	Name        string
+	NameGiven   bool // Name was set, although it may be the default
 	Authorities []string
 	Private     bool
 	Invite      string       // a token, @FILE or ""
@@ -61,12 +68,15 @@ type Network struct {
 	Record
 	Token *invite.Token // nil without an invite
 
-	link    *invite.Link // nil without a link
-	dir     string
-	store   *store.Store // may be nil
-	facts   storeFacts
-	stored  Record
-	renewed bool // a node that had joined was started with another invite
+	settings   Settings
+	wanted     string       // the name that the settings ask for, also if Resolve has refused them
+	link       *invite.Link // nil without a link
+	dir        string
+	store      *store.Store // may be nil
+	facts      storeFacts
+	stored     Record
+	storedName string // in NameFile
+	renewed    bool   // a node that had joined was started with another invite
 }
 
 // Remembers reports whether dir is the data directory of a node in a private network.
@@ -76,9 +86,13 @@ func Remembers(dir string) bool {
 }
 
 // Resolve chooses the network of the node self, and writes nothing. The authorities are the configured ones, or else the remembered
-// ones, or else those of the invite, or else with Private the node itself.
+// ones, or else those of the invite, or else with Private the node itself. If the settings give no name, it is the remembered one.
 func Resolve(s Settings, self peer.ID) (n Network, err error) {
-	n.dir, n.link, n.store = s.Dir, s.Link, s.Store
+	n.settings, n.dir, n.link, n.store = s, s.Dir, s.Link, s.Store
+	defer func() { n.wanted = cmp.Or(n.wanted, n.Name) }()
+	if _, err := storage.LoadChanges(s.Dir, NameFile, &n.storedName); err != nil || wire.CheckName("network", n.storedName) != nil {
+		n.storedName = "" // the store's signatures still tell a wrong name
+	}
 	if n.facts, err = readFacts(s.Store, self); err != nil {
 		return n, err
 	}
@@ -93,7 +107,7 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 		}
 	}
 	joined := len(n.Authorities) > 0 && !n.Joining
-	if n.Token, err = readToken(s.Invite); err != nil && (!joined || !errors.Is(err, fs.ErrNotExist)) { // a used token's file may be deleted
+	if n.Token, err = readToken(s.Invite); err != nil && (!joined || !isGone(err)) {
 		return n, err
 	}
 	switch t := n.Token; {
@@ -101,7 +115,7 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 		n.Record = Record{Name: t.Network, Authorities: texts(t.Authorities), Invite: invite.ID(t.Key()), Joining: true, NodeName: t.Name}
 	case t != nil && n.Invite != invite.ID(t.Key()):
 		if t.Network != n.Name || !overlap(texts(t.Authorities), slices.Concat(n.Authorities, s.Authorities)) {
-			return n, n.refuse("invite", "if the authority was replaced, name the new one with --authority")
+			return n, n.refuse("invite", t.Network, "if the authority was replaced, name the new one with --authority")
 		}
 		n.Invite, n.NodeName, n.renewed = invite.ID(t.Key()), cmp.Or(t.Name, n.NodeName), true
 	case t == nil && s.Private && len(n.Authorities) == 0:
@@ -110,30 +124,59 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 	if n.Token != nil {
 		n.Relays = addrs.WithIDs(n.Token.Relays)
 	}
-	if s.Name != defaultNetwork && s.Name != n.Name {
-		if n.Name != "" && (n.Token != nil || len(s.Authorities) == 0) {
-			return n, feature.NewError("bad-config", nil, fmt.Sprintf("network.name is %q, but this node or its invite belongs to the private network %q", s.Name, n.Name),
-				"remove the setting; "+leaveHint)
-		}
-		n.Name = s.Name
+	if err := n.resolveName(&s, self); err != nil {
+		return n, err
 	}
-	if n.Name = cmp.Or(n.Name, s.Name); len(s.Authorities) > 0 {
+	if len(s.Authorities) > 0 {
 		n.Authorities = s.Authorities
 	}
 	return n, nil
 }
 
+// resolveName sets the name. At the call, n.Name is that of the remembered private network or of the invite, or empty.
+func (n *Network) resolveName(s *Settings, self peer.ID) error {
+	isDefault := s.Name == defaultNetwork
+	switch {
+	case n.Name == "" && isDefault && !s.NameGiven && s.Link == nil:
+		n.Name = cmp.Or(n.storedName, defaultNetwork)
+	case n.Name == "":
+		n.Name = s.Name
+	case isDefault, s.Name == n.Name:
+	case n.Token == nil && len(s.Authorities) > 0 && !(n.isMember(self) && overlap(s.Authorities, n.Authorities)):
+		n.Name = s.Name // it moves to other authorities, or has never been admitted under the remembered name
+	default:
+		n.wanted = s.Name
+		return feature.NewError("bad-config", n.otherName(s.Name),
+			fmt.Sprintf("network.name is %q, but this node or its invite belongs to the private network %q", s.Name, n.Name),
+			"remove the setting; "+leaveHint)
+	}
+	return nil
+}
+
+// isMember reports whether the node self has taken part in its remembered private network.
+func (n *Network) isMember(self peer.ID) bool {
+	return n.facts.isMember() || slices.Contains(n.Authorities, self.String())
+}
+
+// otherName returns ErrOtherName if the directory remembers another name, and otherwise nil.
+func (n *Network) otherName(name string) error {
+	if remembered := cmp.Or(n.stored.Name, n.storedName, name); remembered != name {
+		return ErrOtherName
+	}
+	return nil
+}
+
 // followLink applies the link of a node that remembers a private network. A reader takes any link. A member keeps its network,
 // and a link cannot give it further authorities.
 func (n *Network) followLink(s *Settings, self peer.ID) error {
-	if !n.facts.isMember && !slices.Contains(n.Authorities, self.String()) {
+	if !n.isMember(self) {
 		if !n.isNamedBy(s.Link) {
 			n.Record = Record{}
 		}
 		return nil
 	}
 	if !n.isNamedBy(s.Link) {
-		return n.refuse("link", "if the authority was replaced, remove the link and name the new one with --authority")
+		return n.refuse("link", s.Link.Network, "if the authority was replaced, remove the link and name the new one with --authority")
 	}
 	if slices.Equal(s.Authorities, texts(s.Link.Authorities)) {
 		s.Authorities = nil
@@ -145,9 +188,10 @@ func (r *Record) isNamedBy(link *invite.Link) bool {
 	return link.Network == r.Name && overlap(texts(link.Authorities), r.Authorities)
 }
 
-// refuse returns the error of a member whose invite or link leads to another network.
-func (n *Network) refuse(setting, advice string) error {
-	return feature.NewError("bad-config", nil,
+// refuse returns the error of a member whose invite or link leads to another network, which has the given name.
+func (n *Network) refuse(setting, name, advice string) error {
+	n.wanted = name
+	return feature.NewError("bad-config", n.otherName(name),
 		fmt.Sprintf("the %s is for another network, or other authorities, than this node belongs to; its state in %s is unchanged", setting, n.dir),
 		leaveHint+", or choose another directory with --home; "+advice)
 }
@@ -170,6 +214,11 @@ func readRecord(dir string) (r Record, err error) {
 	return r, nil
 }
 
+var errEmptyFile = errors.New("the file is empty")
+
+// isGone reports whether err of readToken means that the token's file was deleted or emptied, as that of a used one may be.
+func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errEmptyFile) }
+
 // readToken returns the token that the setting network.invite gives, or nil if it is empty.
 func readToken(setting string) (*invite.Token, error) {
 	if setting == "" {
@@ -180,6 +229,9 @@ func readToken(setting string) (*invite.Token, error) {
 			return nil, feature.NewError("bad-invite", nil, "@ must be followed by a file name, not by the token", "remove the @")
 		}
 		text, err := input.ReadFile(file, maxTokenFile)
+		if err == nil && strings.TrimSpace(string(text)) == "" {
+			err = fmt.Errorf("%s: %w", file, errEmptyFile)
+		}
 		if err != nil {
 			return nil, feature.NewError("bad-invite", err, "cannot read the invite: "+err.Error(), "write the output of 'p2pnode access invite' to that file")
 		}
@@ -213,10 +265,18 @@ func (n *Network) CheckSuccession(self peer.ID) error {
 		fmt.Sprintf("start it with --authority %s, and run 'p2pnode access grant %s --authority' there; --new-access-list drops all members instead", old.Authorities[0], self))
 }
 
-// Save remembers a private network, and a link.
+// Save remembers the network, and a link.
 func (n *Network) Save() error {
 	if err := n.saveLink(); err != nil {
 		return err
+	}
+	// A node starts on a full disk, unless it would leave a wrong name behind.
+	if n.Name != n.storedName {
+		if err := storage.StoreChanges(n.dir, NameFile, n.Name, true); err == nil {
+			n.storedName = n.Name
+		} else if n.storedName != "" {
+			return err
+		}
 	}
 	isPrivate := len(n.Authorities) > 0
 	if reflect.DeepEqual(n.Record, n.stored) || (!isPrivate && len(n.stored.Authorities) == 0) {

@@ -51,12 +51,12 @@ func serve(t *testing.T, h host.Host, authority peer.ID, token *invite.Token) (s
 	require.NoError(t, err)
 	s = &Service{Host: h, Gate: gate, Replica: r, Log: slog.New(slog.DiscardHandler)}
 	s.Name, s.Token = "test", token
-	s.Retire = func(ctx context.Context, id peer.ID) (bool, error) {
+	s.Retire = func(ctx context.Context, id peer.ID) error {
 		_, err := r.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
 			owner, _ := replica.OwnerOf(id)
 			return list.Retire(by, owner, "")
 		})
-		return false, err
+		return err
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { assert.NoError(t, feature.RunAll(ctx, r.Run, s.run)) })

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -40,13 +41,19 @@ func Params(pairs ...string) url.Values {
 	return v
 }
 
-// SetCondition makes a write depend on the key's version, unless that is nil. Version 0 means that the key is absent.
-func SetCondition(req *http.Request, version *uint64) {
+// SetCondition makes a write depend on the key's version, unless that is nil, or on an ETag, unless that is empty. Version 0 means that
+// the key is absent. The ETag may have its quotes.
+func SetCondition(req *http.Request, version *uint64, etag string) error {
 	switch {
+	case version != nil && etag != "":
+		return &Error{Code: CodeBadUsage, Detail: "WriteOptions.IfVersion and IfMatch are mutually exclusive", Hint: "set only IfMatch"}
+	case etag != "":
+		req.Header.Set("If-Match", strconv.Quote(strings.Trim(etag, `"`)))
 	case version == nil:
 	case *version == 0:
 		req.Header.Set("If-None-Match", "*")
 	default:
 		req.Header.Set("If-Match", fmt.Sprintf(`"%d"`, *version))
 	}
+	return nil
 }

@@ -34,7 +34,7 @@ type Entry struct {
 }
 
 // StateWatch continues one watch of the state over many connections. Event IDs do not survive a restart of the node, so
-// it remembers the keys and compares them with the node's snapshot. It also filters, which older nodes cannot do.
+// it remembers the keys and compares them with the node's snapshot. It also filters.
 type StateWatch struct {
 	topic    string
 	options  StateOptions

@@ -124,17 +124,23 @@ func (x *keyIndex) forgetDeletions() {
 	x.deletions, x.floor = 0, x.index
 }
 
-// read returns the keys of a range in order, and an index that rises whenever they change.
-func (x *keyIndex) read(r keyRange) (found []keyEntry, index uint64) {
-	x.entries.Ascend(r.key, func(key string, e keyEntry) bool {
-		if !strings.HasPrefix(key, r.key) || (!r.prefix && key != r.key) {
-			return false
+// read returns the keys of a range in order, and an index that rises whenever they change. A separator after the prefix ends the
+// name of a folder, which is listed once. The entries after a folder's first key are skipped: they cannot change the result.
+func (x *keyIndex) read(r keyRange, separator string) (found []keyEntry, index uint64) {
+	at := x.entries.Iter()
+	for more := at.Seek(r.key); more && strings.HasPrefix(at.Key(), r.key) && (r.prefix || at.Key() == r.key); {
+		e := at.Value()
+		index = max(index, e.ModifyIndex)
+		switch folder, _, nested := strings.Cut(e.Key[len(r.key):], separator); {
+		case e.deleted:
+			more = at.Next()
+		case nested && separator != "":
+			e.Key = r.key + folder + separator
+			found, more = append(found, e), at.Seek(e.Key+"\xff") // keys are UTF-8, which lacks that byte
+		default:
+			found, more = append(found, e), at.Next()
 		}
-		if index = max(index, e.ModifyIndex); !e.deleted {
-			found = append(found, e)
-		}
-		return true
-	})
+	}
 	if r.prefix || index == 0 {
 		index = max(index, x.floor)
 	}

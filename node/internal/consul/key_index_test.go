@@ -31,7 +31,7 @@ func TestIndexRisesAndWakesExactlyWhenTheResultChanges(t *testing.T) {
 		x, model := newKeyIndex(100), map[string]string{}
 		r := keyRange{names.Draw(t, "key"), rapid.Bool().Draw(t, "prefix")}
 		for range 20 {
-			before, was := x.read(r)
+			before, was := x.read(r, "")
 			waiting := x.join(r)
 			switch key, value := names.Draw(t, "changed"), rapid.SampledFrom([]string{"", "1"}).Draw(t, "value"); rapid.IntRange(0, 3).Draw(t, "kind") {
 			case 0:
@@ -44,7 +44,7 @@ func TestIndexRisesAndWakesExactlyWhenTheResultChanges(t *testing.T) {
 				model[key] = value
 				x.commit(put(key, value))
 			}
-			found, is := x.read(r)
+			found, is := x.read(r, "")
 			got, want := map[string]string{}, maps.Clone(model)
 			for _, e := range found {
 				got[e.Key] = string(e.Value)
@@ -65,14 +65,14 @@ func TestForgottenDeletionsLowerNoIndex(t *testing.T) {
 	x := newKeyIndex(100)
 	x.commit(put("a/kept", "1"), put("a/gone", "1"))
 	x.commit(deleted("a/gone"))
-	_, was := x.read(keyRange{"a/", true})
+	_, was := x.read(keyRange{"a/", true}, "")
 	for i := range maxDeletions {
 		x.commit(put(fmt.Sprint(i), ""))
 		x.commit(deleted(fmt.Sprint(i)))
 	}
 	require.Equal(t, 1, x.entries.Len())
 	for _, r := range []keyRange{{"a/", true}, {"a/gone", false}} {
-		_, is := x.read(r)
+		_, is := x.read(r, "")
 		require.GreaterOrEqual(t, is, was)
 	}
 }
@@ -90,4 +90,35 @@ func BenchmarkKeyChange(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestIndexOfAListOfFoldersRisesWhenItChanges(t *testing.T) {
+	names := rapid.SampledFrom([]string{"a", "a/", "a/b", "a/b/c", "a/b/d", "a/é", "a0", "b/c"})
+	rapid.Check(t, func(t *rapid.T) {
+		x, model := newKeyIndex(100), map[string]bool{}
+		r := keyRange{rapid.SampledFrom([]string{"", "a", "a/"}).Draw(t, "prefix"), true}
+		var before []string
+		for was := uint64(100); x.index < 120; {
+			key := names.Draw(t, "changed")
+			if model[key] = !model[key]; model[key] {
+				x.commit(put(key, ""))
+			} else {
+				x.commit(deleted(key))
+			}
+			var want, got []string
+			for key, exists := range model {
+				if rest, inRange := strings.CutPrefix(key, r.key); exists && inRange {
+					want = append(want, r.key+strings.SplitAfter(rest, "/")[0])
+				}
+			}
+			found, is := x.read(r, "/")
+			for _, e := range found {
+				got = append(got, e.Key)
+			}
+			slices.Sort(want)
+			require.Equal(t, slices.Compact(want), got)
+			require.True(t, is > was || is == was && slices.Equal(before, got), "index %d after %d", is, was)
+			before, was = got, is
+		}
+	})
 }

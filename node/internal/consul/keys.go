@@ -100,15 +100,17 @@ func (k *keys) checkSynced(ctx context.Context) error {
 	return nil
 }
 
-// await returns the keys of r once their index differs from known, or when timeout is closed.
-func (k *keys) await(ctx context.Context, r keyRange, known uint64, timeout <-chan struct{}) ([]keyEntry, uint64, error) {
+// await returns the result of keyIndex.read once its index differs from known, or when timeout is closed.
+func (k *keys) await(
+	ctx context.Context, r keyRange, separator string, known uint64, timeout <-chan struct{},
+) ([]keyEntry, uint64, error) {
 	for {
 		if err := k.checkSynced(ctx); err != nil {
 			return nil, 0, err
 		}
 		k.mu.Lock()
 		err := k.catchUp(ctx) // run may be behind the sync, or behind a write that the client has just made
-		found, index := k.index.read(r)
+		found, index := k.index.read(r, separator)
 		if err != nil || index != known {
 			k.mu.Unlock()
 			return found, index, err

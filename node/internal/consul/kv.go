@@ -4,7 +4,6 @@ package consul
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 )
 
@@ -29,14 +28,22 @@ func (h *Handler) getKeys(w http.ResponseWriter, r *http.Request) error {
 	}
 	waiting, cancel := q.withWait(r.Context())
 	defer cancel()
-	found, index, err := h.keys.await(r.Context(), wanted, q.index, waiting.Done())
+	separator := ""
+	if q.own.Has("keys") {
+		separator = q.own.Get("separator")
+	}
+	found, index, err := h.keys.await(r.Context(), wanted, separator, q.index, waiting.Done())
 	if err != nil {
 		return unavailable(err)
 	}
 	setIndex(w, index, h.keys.staleSince())
 	switch {
 	case q.own.Has("keys") && (len(found) > 0 || wanted.key == ""):
-		q.send(w, keyNames(found, wanted.key, q.own.Get("separator")))
+		names := make([]string, len(found))
+		for i, e := range found {
+			names[i] = e.Key
+		}
+		q.send(w, names)
 	case len(found) == 0:
 		w.WriteHeader(http.StatusNotFound)
 	case q.own.Has("raw") && !wanted.prefix:
@@ -47,16 +54,4 @@ func (h *Handler) getKeys(w http.ResponseWriter, r *http.Request) error {
 		q.send(w, found)
 	}
 	return nil
-}
-
-// keyNames returns the sorted keys, each up to the first separator after the prefix.
-func keyNames(found []keyEntry, prefix, separator string) []string {
-	names := make([]string, len(found))
-	for i, e := range found {
-		names[i] = e.Key
-		if folder, _, nested := strings.Cut(e.Key[len(prefix):], separator); nested && separator != "" {
-			names[i] = prefix + folder + separator
-		}
-	}
-	return slices.Compact(names)
 }

@@ -25,14 +25,14 @@ const tagsFile = "tags.json"
 // maxTags limits all names and values together, in bytes.
 const maxTags = 512
 
-// TagChange mirrors node.TagChange.
+// TagChange is node.TagChange, whose fields the manual shows and which is therefore declared there.
 type TagChange struct {
 	Reset  bool
 	Set    map[string]string
 	Delete []string
 }
 
-// Tags mirrors node.Tags.
+// Tags is node.Tags, likewise.
 type Tags struct{ Current, Configured map[string]string }
 
 // Tags returns this node's tags.

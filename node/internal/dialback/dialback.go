@@ -154,10 +154,10 @@ func (d *Service) AdvertisedBy(id peer.ID, remote multiaddr.Multiaddr) []multiad
 	return addrs[:min(len(addrs), maxAddrs)]
 }
 
-// withObserved adds the public address from which a peer is connected, if it advertises none with that IP address. A
+// withObserved adds the address from which a peer is connected, if it advertises none with that IP address. A
 // dial from another port succeeds there only if a NAT forwards it.
 func withObserved(advertised []multiaddr.Multiaddr, remote multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	if len(advertised) == maxAddrs || addrs.IsCircuit(remote) || !manet.IsPublicAddr(remote) {
+	if len(advertised) == maxAddrs || addrs.IsCircuit(remote) || manet.IsIPLoopback(remote) {
 		return advertised
 	}
 	if slices.ContainsFunc(advertised, func(a multiaddr.Multiaddr) bool { return a[0].Equal(&remote[0]) }) {

@@ -1,6 +1,5 @@
-// Package feature is the interface between package node and the parts that it runs. Problem, Check, Metric and Error mirror the types
-// of package node, which documents their fields and must declare them: a type that moves to another package breaks the API. Error
-// codes are written as text here, and a test of package node checks that each has an explanation.
+// Package feature is the interface between package node and the parts that it runs. Error codes are written as text
+// here, and a test of package node checks that each has an explanation.
 package feature
 
 import (

@@ -7,15 +7,20 @@ import (
 	"slices"
 )
 
-// Values of Metric.Kind.
-const Counter, Gauge = 0, 1
+// MetricKind distinguishes counters from gauges.
+type MetricKind uint8
 
-// Metric is one sample of a metric.
+// Values of Metric.Kind.
+const Counter, Gauge MetricKind = 0, 1
+
+// Metric is one sample of a metric. Names follow the Prometheus conventions: the prefix p2pnode_, base units, and _total for
+// counters.
 type Metric struct {
-	Name, Help string
-	Kind       uint8
-	Labels     map[string]string
-	Value      float64
+	Name   string
+	Help   string
+	Kind   MetricKind
+	Labels map[string]string // bounded in number; never a key or a job
+	Value  float64
 }
 
 // Metrics collects samples. Names and help texts must be literals in the calls, because docs/reference/metrics.md is generated from the source.
@@ -49,7 +54,7 @@ func (m *Metrics) Counters(name, help, label string, all Counts) {
 	}
 }
 
-func (m *Metrics) add(kind uint8, name, help string, v float64, label, value string) {
+func (m *Metrics) add(kind MetricKind, name, help string, v float64, label, value string) {
 	metric := Metric{Name: name, Help: help, Kind: kind, Value: v}
 	if label != "" {
 		metric.Labels = map[string]string{label: value}

@@ -29,7 +29,12 @@ func (r *Report) Add(checks ...Check) { r.Checks = append(r.Checks, checks...) }
 func (r *Report) AddProblems(all ...Problem) { r.Problems = append(r.Problems, all...) }
 
 // Problem is a condition that an operator may need to act on.
-type Problem struct{ Level, Code, Detail, Hint string }
+type Problem struct {
+	Level  string // warn, error
+	Code   string // an error code; see node.Explain
+	Detail string
+	Hint   string
+}
 
 // Warn returns a problem despite which the node works correctly.
 func Warn(code, detail, hint string) Problem { return Problem{"warn", code, detail, hint} }
@@ -51,14 +56,17 @@ const CheckOK, CheckWarn, CheckFail = "ok", "warn", "fail"
 
 // Check is the result of one health or readiness check.
 type Check struct {
-	Name, Status, Detail, Hint string
-	Lines                      []string
-	Measure                    *Measure
+	Name    string // a one-word name
+	Status  string // CheckOK, CheckWarn or CheckFail
+	Detail  string // human-readable result
+	Lines   []string
+	Hint    string // how to fix a warning or failure; may be empty
+	Measure *Measure
 }
 
-// Measure is the value that determined a Check.
+// Measure is the value that determined a Check. The check warns below Warn and fails below Fail.
 type Measure struct {
-	Name              string
+	Name              string // a metric name without its prefix
 	Value, Warn, Fail int
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -17,6 +18,7 @@ import (
 
 // Monitor watches the members of a replica.
 type Monitor struct {
+	Host         host.Host
 	Replica      *replica.Replica
 	Gate         *replica.Gate // nil in an open network
 	MaxClockSkew time.Duration // at which it warns
@@ -42,6 +44,7 @@ func (o *Monitor) report(_ context.Context, r *feature.Report) error {
 	}
 	r.AddProblems(clockProblems(r.Members, o.MaxClockSkew)...)
 	o.reportNames(r)
+	o.reportOlder(r)
 	return nil
 }
 

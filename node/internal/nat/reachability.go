@@ -321,6 +321,7 @@ type Reachability struct {
 	// behind a NAT. It is "" on an isolated network and in profile local.
 	Status string
 
+	Announced                       []multiaddr.Multiaddr // the advertised addresses, including relayed ones; package node fills it in
 	Reachable, Unreachable, Untried []multiaddr.Multiaddr // the public addresses, by AutoNAT result
 	Seen                            []Sighting            // the observed addresses, newest last
 	TCPMapping, UDPMapping          string                // the NAT's mapping behaviour: "same" or "varies"; "" if unknown or without a NAT

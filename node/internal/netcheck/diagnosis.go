@@ -75,9 +75,14 @@ func (c *Report) relayed() bool {
 	return slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Held })
 }
 
-// isolated reports whether all test dials failed and no peer that could dial back is connected.
+// dialsOut reports whether a test dial has succeeded.
+func (c *Report) dialsOut() bool {
+	return slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" })
+}
+
+// isolated reports whether no peer has answered during the test. An open connection proves nothing: it outlives its path by 40 s.
 func (c *Report) isolated() bool {
-	return !slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" }) && len(c.DialbackPeers) == 0
+	return !c.dialsOut() && !slices.ContainsFunc(c.DialbackPeers, func(p DialbackPeer) bool { return p.Clock != nil })
 }
 
 func (c *Report) isolationCauses() []feature.Problem {
@@ -176,6 +181,8 @@ func (c *Report) verdict() (status, text string) {
 			return feature.CheckFail, "not admitted: this node has reached no member"
 		}
 		return feature.CheckFail, "not admitted: peers close their connections to this node"
+	case c.isolated() && len(c.Dials)+len(c.DialbackPeers) > 0: // addresses and reservations may be those of earlier
+		return feature.CheckFail, "isolated: no peer of this network is reachable"
 	case tcp && udp:
 		return feature.CheckOK, "reachable: peers connect to this node directly"
 	case udp:
@@ -190,8 +197,6 @@ func (c *Report) verdict() (status, text string) {
 		return feature.CheckOK, "reachable through a relay only"
 	case c.forwarded() != "":
 		return feature.CheckWarn, "reachable at " + c.forwarded() + ", but only for peers that are given this address"
-	case len(c.Dials) > 0 && c.isolated():
-		return feature.CheckFail, "isolated: no peer of this network is reachable"
 	case c.isolated():
 		return feature.CheckOK, "reachability unknown: no peer is connected to test it"
 	case c.Reach == nat.Private || slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable }):
@@ -201,18 +206,21 @@ func (c *Report) verdict() (status, text string) {
 		}
 		return feature.CheckFail, text
 	}
-	text = "outbound connections work; no peer could test inbound connections"
+	status, text = feature.CheckOK, "outbound connections work; no peer could test inbound connections"
+	if len(c.Dials) > 0 && !c.dialsOut() {
+		status, text = feature.CheckWarn, "open connections work, but every test dial failed; no peer could test inbound connections"
+	}
 	for _, w := range c.DialbackPeers {
 		if w.Why != "" {
-			return feature.CheckOK, text + ": " + w.Why // a retry may succeed soon
+			return status, text + ": " + w.Why // a retry may succeed soon
 		}
 	}
-	return feature.CheckOK, text
+	return status, text
 }
 
 // peerVerdict summarizes the connectivity between this node and the target peer.
 func (c *Report) peerVerdict() (status, text string) {
-	out := slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" })
+	out := c.dialsOut()
 	in := slices.ContainsFunc(c.DialbackPeers, func(w DialbackPeer) bool {
 		return slices.ContainsFunc(w.Dials, func(d dialback.Dial) bool { return d.Why == "" })
 	})
@@ -227,6 +235,8 @@ func (c *Report) peerVerdict() (status, text string) {
 		return feature.CheckOK, "this node can connect to the peer, but the peer cannot connect to this node"
 	case in:
 		return feature.CheckOK, "the peer can connect to this node, but this node cannot connect to the peer"
+	case c.isolated() && c.Peer.Path != "":
+		return feature.CheckFail, "the peer answers neither the test on its open connection nor a dial"
 	case c.Peer.Path == "direct":
 		return feature.CheckOK, "connected directly by hole punching; neither side accepts inbound connections from the other"
 	case c.Peer.Path == "relay" && (peerNATVaries || c.Router.UDPMapping == nat.MappingVaries):

@@ -20,7 +20,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 // IdentifyTimeout limits the search for the peers behind the bootstrap addresses without a peer ID (guess).
@@ -104,31 +103,32 @@ func (k *Checker) targets(about peer.ID, seeds []peer.AddrInfo) (targets []peer.
 	return targets
 }
 
-// recentStall is how long netcheck reports a stall without a new test, which the peer refuses while it changes to QUIC (guess).
-const recentStall = 15 * time.Second
-
-// mtuCauses tests the paths of the successful TCP dials. With anyPeer, it also tests the path on which TCP has stalled last.
+// mtuCauses tests the paths of the successful TCP dials. With anyPeer, it also tests the path on which TCP has failed last.
 func (k *Checker) mtuCauses(ctx context.Context, dials []dialback.Dial, anyPeer bool) []feature.Problem {
-	var paths []p2phost.BlackHole
-	if hole, ok := k.Paths.Latest(); ok && anyPeer {
-		paths = append(paths, hole)
+	type path struct {
+		addr multiaddr.Multiaddr
+		mtu  int
+	}
+	var paths []path
+	for _, addr := range k.Failures.Recent() {
+		if anyPeer && addrs.IsTCP(addr) {
+			paths = []path{{addr: addr}}
+		}
 	}
 	for _, d := range dials {
 		if addr, err := multiaddr.NewMultiaddr(d.Addr); err == nil && d.Why == "" && addrs.IsTCP(addr) && !manet.IsIPLoopback(addr) {
-			paths = append(paths, p2phost.BlackHole{Addr: addr})
+			paths = append(paths, path{addr: addr})
 		}
 	}
 	var tests sync.WaitGroup
-	for i, path := range paths {
-		if time.Since(path.At) > recentStall {
-			tests.Go(func() { paths[i].MTU = p2phost.BlackHoleMTU(ctx, path.Addr) })
-		}
+	for i := range paths {
+		tests.Go(func() { paths[i].mtu = blackHoleMTU(ctx, paths[i].addr) })
 	}
 	tests.Wait()
-	if paths = slices.DeleteFunc(paths, func(p p2phost.BlackHole) bool { return p.MTU == 0 }); len(paths) == 0 {
+	if paths = slices.DeleteFunc(paths, func(p path) bool { return p.mtu == 0 }); len(paths) == 0 {
 		return nil
 	}
-	worst := slices.MinFunc(paths, func(a, b p2phost.BlackHole) int { return a.MTU - b.MTU })
-	return cause("path-mtu", fmt.Sprintf("set the MTU of the nodes' interfaces or container networks to %d; until then, keep UDP open for QUIC", worst.MTU),
-		"the path to %s has an MTU of about %d bytes and silently drops larger packets, so TCP stalls", worst.Addr[0].Value(), worst.MTU)
+	worst := slices.MinFunc(paths, func(a, b path) int { return a.mtu - b.mtu })
+	return cause("path-mtu", fmt.Sprintf("set the MTU of the nodes' interfaces or container networks to %d; until then, keep UDP open for QUIC", worst.mtu),
+		"the path to %s has an MTU of about %d bytes and silently drops larger packets, so TCP stalls", worst.addr[0].Value(), worst.mtu)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -22,8 +23,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
-// These types mirror those of Node.Netcheck, which documents them.
 type (
+	// Report holds the findings from which package node makes its Netcheck, which documents the fields.
 	Report struct {
 		Status, Cause, Verdict, ToDo string
 		Causes                       []feature.Problem
@@ -31,7 +32,7 @@ type (
 		Router                       RouterCheck
 		Addresses                    []AddressCheck
 		Relays                       []RelayCheck
-		HolePunch                    struct{ Tried, Worked int }
+		HolePunch                    PunchCheck
 		Dials                        []dialback.Dial
 		DialbackPeers                []DialbackPeer
 		Clock                        *float64
@@ -40,29 +41,53 @@ type (
 		foreign                      string // why a peer that answered a test dial is not part of this network
 		relayOff, noHolePunching     bool
 	}
+	// DialbackPeer is a peer that was asked to dial this node, with its response.
 	DialbackPeer struct {
 		Peer peer.ID
 		dialback.Response
 	}
-	RouterCheck struct {
-		Before                 bool
-		SeenAs                 []string
-		UDPMapping, TCPMapping string
-		Forwards               bool
-		Forwarded              []string
-	}
-	AddressCheck struct {
-		Addr, Verdict    string
-		Told, Configured bool
-		Why              string
-	}
-	RelayCheck struct {
-		Peer       string
-		Held, Full bool
-		Why        string
-	}
-	PeerCheck struct{ ID, Path, Transport, Addr string }
 )
+
+// RouterCheck describes the NAT in front of this node.
+type RouterCheck struct {
+	Before     bool     `json:"before"`      // there is a NAT: peers observe an address that is not this node's own
+	SeenAs     []string `json:"seen_as"`     // observed IP addresses, newest first
+	UDPMapping string   `json:"udp_mapping"` // same (endpoint-independent) or varies; "" if unknown
+	TCPMapping string   `json:"tcp_mapping"`
+	Forwards   bool     `json:"forwards"` // the gateway supports UPnP or NAT-PMP
+	Forwarded  []string `json:"forwarded"`
+}
+
+// AddressCheck is the result for one address of this node.
+type AddressCheck struct {
+	Addr       string `json:"addr"`
+	Verdict    string `json:"verdict" enum:"reachable,unreachable,not tested"`
+	Told       bool   `json:"told"`       // the address is advertised
+	Configured bool   `json:"configured"` // it comes from network.announce or network.announce_add
+	Why        string `json:"why,omitempty"`
+}
+
+// RelayCheck is the result for one relay.
+type RelayCheck struct {
+	Peer string `json:"peer"`
+	Held bool   `json:"held"`          // this node holds a reservation, so peers can reach it through the relay
+	Full bool   `json:"full"`          // the relay has no reservations left
+	Why  string `json:"why,omitempty"` // why this node has no reservation
+}
+
+// PunchCheck counts hole punching attempts. Only the latest attempt with each peer is counted.
+type PunchCheck struct {
+	Tried  int `json:"tried"`
+	Worked int `json:"worked"`
+}
+
+// PeerCheck describes the connection to the target peer.
+type PeerCheck struct {
+	ID        string `json:"id"`
+	Path      string `json:"path" enum:",direct,relay"` // "" if not connected
+	Transport string `json:"transport"`
+	Addr      string `json:"addr"`
+}
 
 // Values of AddressCheck.Verdict, and of Report.UDP and Report.TCP.
 const (
@@ -76,7 +101,7 @@ type Checker struct {
 	Gater      connmgr.ConnectionGater // of the test dials; may be nil
 	NAT        *nat.Manager            // nil if Local
 	Interfaces *nat.Interfaces
-	Paths      *p2phost.Paths
+	Failures   *hostopts.Failures
 	Filter     *p2phost.NetworkFilter
 	Dialback   *dialback.Service
 
@@ -122,7 +147,7 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 		return Report{}, err
 	}
 	r := k.NAT.Reachability()
-	c.Reach, c.Router = r.Status, k.checkRouter(r)
+	c.Reach, c.Router = r.Status, k.checkRouter(r, c.DialbackPeers)
 	c.Addresses = k.checkAddresses(r, c.DialbackPeers)
 	if mapping := dialback.ObservedMapping(c.Dials); mapping != "" && c.Router.Before {
 		c.Router.UDPMapping = mapping
@@ -181,13 +206,22 @@ func (k *Checker) checkRelays(ctx context.Context) []RelayCheck {
 	return checks
 }
 
-func (k *Checker) checkRouter(r nat.Reachability) RouterCheck {
+func (k *Checker) checkRouter(r nat.Reachability, peers []DialbackPeer) RouterCheck {
 	c := RouterCheck{UDPMapping: r.UDPMapping, TCPMapping: r.TCPMapping, Forwards: r.Router, SeenAs: []string{}, Forwarded: []string{}}
+	var observed []multiaddr.Multiaddr
 	for _, seen := range slices.Backward(r.Seen) {
-		if ip, ok := addrs.IP(seen.Addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
+		observed = append(observed, seen.Addr)
+	}
+	for _, addr := range reachedAddrs(peers) {
+		if isPrivate := !manet.IsPublicAddr(addr); isPrivate && !multiaddr.Contains(k.Host.Addrs(), addr) {
+			observed = append(observed, addr) // as for a container on a LAN; r.Seen has only public addresses
+		}
+	}
+	for _, addr := range observed {
+		if ip, ok := addrs.IP(addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
 			c.SeenAs = append(c.SeenAs, ip.String())
 		}
-		c.Before = c.Before || !k.Interfaces.Own(seen.Addr, time.Now())
+		c.Before = c.Before || !k.Interfaces.Own(addr, time.Now())
 	}
 	for _, m := range r.Mappings {
 		c.Forwarded = append(c.Forwarded, m.Outside.String())
@@ -200,7 +234,7 @@ func (k *Checker) checkRouter(r nat.Reachability) RouterCheck {
 func (k *Checker) checkAddresses(r nat.Reachability, peers []DialbackPeer) []AddressCheck {
 	checks := []AddressCheck{}
 	announced := k.Host.Addrs()
-	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried, reachedObserved(r, peers)))
+	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried, reachedAddrs(peers)))
 	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
 	for _, addr := range all {
 		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && !k.Local {
@@ -221,12 +255,14 @@ func (k *Checker) checkAddresses(r nat.Reachability, peers []DialbackPeer) []Add
 	return checks
 }
 
-// reachedObserved returns the observed addresses at which a dial-back has succeeded.
-func reachedObserved(r nat.Reachability, peers []DialbackPeer) (reached []multiaddr.Multiaddr) {
-	for _, seen := range r.Seen {
-		c := AddressCheck{Addr: seen.Addr.String()}
-		if c.applyDialbacks(peers); c.Verdict == AddrReachable {
-			reached = append(reached, seen.Addr)
+// reachedAddrs returns the IP addresses and ports at which a dial-back has succeeded, whether or not this node advertises them.
+func reachedAddrs(peers []DialbackPeer) (reached []multiaddr.Multiaddr) {
+	for _, p := range peers {
+		for _, d := range p.Dials {
+			addr, _ := multiaddr.NewMultiaddr(d.Addr)
+			if ip, isIP := addrs.IP(addr); isIP && d.Why == "" && !ip.IsLoopback() && addrs.KnownTransport(addr[1:]) {
+				reached = append(reached, addr)
+			}
 		}
 	}
 	return reached

@@ -13,7 +13,7 @@ import (
 func TestVerdicts(t *testing.T) {
 	const at, other, inside = "/ip4/203.0.113.9/udp/4747/quic-v1", "/ip4/203.0.113.9/tcp/4747", "/ip4/192.168.1.2/tcp/4747"
 	reached := []AddressCheck{{Addr: at, Verdict: AddrReachable, Told: true}, {Addr: other, Verdict: AddrReachable, Told: true}}
-	works := []dialback.Dial{{Peer: "A", Addr: at}}
+	works, fails := []dialback.Dial{{Peer: "A", Addr: at}}, []dialback.Dial{{Addr: at, Why: "no answer"}}
 	router := func(mapping string) RouterCheck { return RouterCheck{Before: true, UDPMapping: mapping} }
 	place, full := []RelayCheck{{Peer: "R", Held: true}}, []RelayCheck{{Peer: "R", Full: true}}
 	hour := 3600.0
@@ -25,6 +25,9 @@ func TestVerdicts(t *testing.T) {
 		"all is well":             {Report{Dials: works, Addresses: reached}, feature.CheckOK, nil},
 		"the first of a network":  {Report{}, feature.CheckOK, nil},
 		"cut off":                 {Report{Dials: []dialback.Dial{{Addr: at, Why: "no answer"}}}, feature.CheckFail, []string{"bootstrap-unreachable"}},
+		"cut off a moment ago":    {Report{Dials: fails, DialbackPeers: []DialbackPeer{{}}, Addresses: reached}, feature.CheckFail, []string{"bootstrap-unreachable"}},
+		"the relay is cut off":    {Report{DialbackPeers: []DialbackPeer{{}}, Relays: place}, feature.CheckFail, nil},
+		"only old connections":    {Report{Dials: fails, DialbackPeers: []DialbackPeer{{Response: dialback.Response{Clock: new(0.0)}}}, ClockLimit: 60}, feature.CheckWarn, nil},
 		"another network":         {Report{Dials: []dialback.Dial{{Addr: at, Why: "x"}}, foreign: "x"}, feature.CheckFail, []string{"wrong-network"}},
 		"UDP blocked":             {Report{Dials: works, Addresses: reached, UDP: TransportBlocked}, feature.CheckWarn, []string{"udp-blocked"}},
 		"behind a router":         {Report{Dials: works, Reach: nat.Private, Router: router(nat.MappingSame), Relays: place}, feature.CheckOK, []string{"inbound-blocked"}},

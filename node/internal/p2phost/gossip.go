@@ -20,6 +20,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -59,7 +60,8 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 	for _, topic := range joined {
 		topics = append(topics, replica.GossipTopic(g.network, topic))
 	}
-	h := PubsubHost{Host: replica.PubsubHost(g.host)}
+	isListener := func(p peer.ID) bool { return !addrs.IsNode(g.host, p, network) }
+	h := PubsubHost{Host: replica.OwnPubsubHost(g.host, isListener)}
 	router := pubsub.DefaultGossipSubRouter(h)
 	subscribers := NewSubscribers(h, router, g.Tracer, g.network, g.isGossipTopic)
 	subscribers.Gate = g.Gate

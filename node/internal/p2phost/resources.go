@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"net"
 	"net/netip"
@@ -192,39 +191,19 @@ type Refusals struct {
 	// Dialled is set by the first inbound connection, even if it is refused or its handshake fails.
 	Dialled atomic.Bool
 
-	MaxPeers int          // the setting that the warnings name
-	Log      *slog.Logger // may be nil
-
-	latest atomic.Pointer[refusal]
+	MaxPeers int // the setting that the warnings name
+	Latest   feature.Recent
 }
-
-type refusal struct {
-	feature.Problem
-	at time.Time
-}
-
-// A refused connection is noted at most once in refusalEvery, and then reported for refusalShown. Guesses.
-const refusalEvery, refusalShown = time.Minute, 5 * time.Minute
 
 // note logs why a connection was refused, and keeps that for Report.
 func (r *Refusals) note(why string) {
-	last := r.latest.Load()
-	if last != nil && time.Since(last.at) < refusalEvery {
-		return
-	}
-	p := feature.Warn("connection-limit", fmt.Sprintf("connections are refused with network.max_peers = %d: %s", r.MaxPeers, why),
-		"raise network.max_peers; one public address may have two thirds of that number")
-	if r.latest.CompareAndSwap(last, &refusal{p, time.Now()}) && r.Log != nil {
-		r.Log.Warn(p.Detail, "code", p.Code, "hint", p.Hint)
-	}
+	r.Latest.Note(feature.Warn("connection-limit", fmt.Sprintf("connections are refused with network.max_peers = %d: %s", r.MaxPeers, why),
+		"raise network.max_peers; one public address may have two thirds of that number"))
 }
 
 // Report warns if a connection was refused lately.
 func (r *Refusals) Report(_ context.Context, report *feature.Report) error {
-	if last := r.latest.Load(); last != nil && time.Since(last.at) < refusalShown {
-		report.AddProblems(last.Problem)
-		report.Add(last.Check("connections"))
-	}
+	r.Latest.Report(report, "connections")
 	return nil
 }
 

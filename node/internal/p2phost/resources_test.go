@@ -138,7 +138,7 @@ func TestRefusedConnectionsNameTheSetting(t *testing.T) {
 	for ip, why := range map[string]string{"11.0.0.1": "11.0.0.1 or its subnet has too many", "10.0.0.1": "this node has too many"} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			refused := Refusals{MaxPeers: 8, Log: slog.New(slog.NewTextHandler(&log, nil))}
+			refused := Refusals{MaxPeers: 8, Latest: feature.Recent{Log: slog.New(slog.NewTextHandler(&log, nil))}}
 			m, err := NewResourceManager(refused.MaxPeers, &refused, Readers{})
 			require.NoError(t, err)
 			defer m.Close()
@@ -150,7 +150,7 @@ func TestRefusedConnectionsNameTheSetting(t *testing.T) {
 			require.NoError(t, refused.Report(t.Context(), &now))
 			require.Contains(t, now.Checks[0].Detail, "network.max_peers = 8: "+why)
 			require.Equal(t, 1, strings.Count(log.String(), why))
-			time.Sleep(refusalShown)
+			time.Sleep(5 * time.Minute)
 			require.NoError(t, refused.Report(t.Context(), &later))
 			require.Empty(t, later.Checks)
 		})

@@ -85,7 +85,7 @@ func (p *plan) predict() {
 	p.checkVoters()
 	if p.Mode == Retire && p.own == nil && p.member.Status == "alive" {
 		p.warn("keys-at-risk", feature.Label(p.member)+" does not take part in its retirement, so what it writes meanwhile can be lost",
-			"stop a node first if it is unreachable or runs an older release")
+			"stop a node first if it is unreachable")
 	}
 }
 
@@ -235,7 +235,7 @@ func (p *plan) checkHolders() {
 		switch {
 		case slices.Contains(covered, topic):
 		case p.keepsOwn():
-			p.object(detail, fmt.Sprintf("start or upgrade another holder, or run 'p2pnode topics join %s' on another node while a holder runs", topic))
+			p.object(detail, fmt.Sprintf("start another holder, or run 'p2pnode topics join %s' on another node while a holder runs", topic))
 		default: // the member's own list must not be able to prevent its revocation
 			p.warn("keys-at-risk", feature.Label(p.member)+": "+detail, "all its keys there are removed, including those that it keeps for others")
 		}

@@ -21,26 +21,34 @@ import (
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
-// These types mirror those of Node.RemoveMember, which documents them.
-type (
-	Mode    string
-	Options struct {
-		Mode          Mode
-		DryRun, Force bool
-		ReadOnly      bool // with Retire: the peer ends as a read-only member
-	}
-	Result struct {
-		Name           string
-		Changed, Voter bool
-		Topics         []Topic
-		Rings          []string
-		Warnings       []feature.Problem
-	}
-	Topic struct {
-		Topic                            string
-		Kept, Removed, Unverified, Owned int
-	}
-)
+// Mode says what happens to the shared keys of a member that loses access.
+type Mode string
+
+// Options are the options of Remove.
+type Options struct {
+	Mode          Mode
+	DryRun, Force bool
+	ReadOnly      bool // with Retire: the peer ends as a read-only member
+}
+
+// Result is the result of Remove.
+type Result struct {
+	Name     string   // of the member; "" if it is not known
+	Changed  bool     // false if it was already removed
+	Topics   []Topic  // those on which it has keys, sorted
+	Rings    []string // that it was in, as TOPIC/RING, sorted
+	Voter    bool     // it was removed from the voters
+	Warnings []feature.Problem
+}
+
+// Topic counts the keys of a removed member on one topic.
+type Topic struct {
+	Topic      string
+	Kept       int // shared keys that stay
+	Removed    int // shared keys that go
+	Unverified int // those of Removed that the member claimed to keep for others, but whose original no node has held
+	Owned      int // keys under "~/", which always go
+}
 
 // The values of Mode.
 const Revoke, KeepKeys, DropKeys, Retire Mode = "", "keep-keys", "drop-keys", "retire"

@@ -29,19 +29,26 @@ const (
 	adoptionTimeout   = 30 * time.Second // without progress; guess
 )
 
-// These types mirror those of Node.ChangeWriteRule, which documents them.
-type (
-	RuleOptions struct{ DryRun, Force bool }
-	RuleResult  struct {
-		Changed  bool
-		Topics   []RuleTopic
-		Warnings []feature.Problem
-	}
-	RuleTopic struct {
-		Topic                   string
-		Kept, Removed, Revealed int
-	}
-)
+// RuleOptions are the options of ChangeRule.
+type RuleOptions struct {
+	DryRun bool // change nothing, and report what would happen
+	Force  bool // turn the reasons for cannot-keep-keys into warnings
+}
+
+// RuleResult is the result of ChangeRule.
+type RuleResult struct {
+	Changed  bool        // false if the rule was already as requested
+	Topics   []RuleTopic // those with affected keys, sorted
+	Warnings []feature.Problem
+}
+
+// RuleTopic counts the shared keys of one topic that a change of a write rule affects.
+type RuleTopic struct {
+	Topic    string
+	Kept     int // values that a permitted writer adopts
+	Removed  int // values that readers no longer see
+	Revealed int // hidden values that readers see again
+}
 
 // ruleChanger carries out one change.
 type ruleChanger struct {
@@ -90,7 +97,7 @@ func (sv *Service) GrantImpact(ctx context.Context, member peer.ID) (result Rule
 	c := ruleChanger{Service: sv, step: stepGrant, change: replica.RuleChange{Writer: member}}
 	err = c.count(ctx, &result)
 	for _, warning := range slices.Concat(c.unsurveyed()) {
-		warning.Hint = "counting needs a running holder of release 0.5 or later that is not read-only"
+		warning.Hint = "counting needs a running holder that is not read-only"
 		result.Warnings = append(result.Warnings, warning)
 	}
 	return result, err
@@ -188,7 +195,7 @@ func (c *ruleChanger) unadoptable() (all []feature.Problem) {
 			all = append(all, feature.Warn("keys-at-risk",
 				fmt.Sprintf("no permitted writer can adopt %d of the keys under %q on topic %s",
 					t.Pending-t.Room, c.change.Prefix, topic),
-				"a writer must be running release 0.4 or later, hold the topic and have free quota; or "+grant))
+				"a writer must be running, hold the topic and have free quota; or "+grant))
 		}
 	}
 	return all
@@ -207,7 +214,7 @@ func (c *ruleChanger) unsurveyed() (silent, down []feature.Problem) {
 	for _, topic := range slices.Sorted(maps.Keys(running)) {
 		detail := fmt.Sprintf("no holder of topic %s has answered, so its keys were not counted", topic)
 		if running[topic] {
-			silent = append(silent, feature.Warn("keys-at-risk", detail, "repeat the command, or upgrade a holder"))
+			silent = append(silent, feature.Warn("keys-at-risk", detail, "repeat the command"))
 		} else {
 			down = append(down, feature.Warn("keys-at-risk", detail, "they are adopted only if a permitted writer holds them"))
 		}

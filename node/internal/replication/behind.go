@@ -42,8 +42,21 @@ func SlowLinks(rep *replica.Replica) feature.Feature {
 			return fmt.Sprintf("%d kbit/s %s %s", l.Rate*8/1000, direction, feature.LabelOf(l.Peer, r.Members))
 		})
 		addWarning(r, feature.Warn("slow-link", "state moves slowly: "+rates,
-			"the link is slow, or that peer lacks CPU time; transfers will finish, but give commands a longer --timeout"), "links")
+			"the link is slow, or that peer lacks CPU time; write less than it carries, and give commands a longer --timeout"), "links")
 		return nil
+	}}
+}
+
+// SlowUplink warns while the node is a leaf of the push trees.
+func SlowUplink(rep *replica.Replica) feature.Feature {
+	return feature.Feature{Report: func(ctx context.Context, r *feature.Report) error {
+		spreading, err := rep.Spreading(ctx)
+		if spreading.Leaf {
+			addWarning(r, feature.Warn("slow-uplink",
+				"this node's uplink has been too slow, so it is a leaf: it sends its changes through one peer, and forwards none",
+				`if its changes are still late, add a well-connected node, write less, or set gossip.mode = "pull" here`), "uplink")
+		}
+		return err
 	}}
 }
 

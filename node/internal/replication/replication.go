@@ -80,7 +80,8 @@ func checksOf(problems []feature.Problem) (checks []feature.Check) {
 // most severe first.
 func memoryProblems(room replica.Room, members []replica.Member) []feature.Problem {
 	var all []feature.Problem
-	const raise = "raise state.max_memory (in MiB) and restart the node, or delete keys that are no longer needed"
+	const raise = "raise state.max_memory (in MiB) and restart the node, delete keys that are no longer needed, " +
+		"or drop a dead member with its keys by 'p2pnode access forget'"
 	usage := fmt.Sprintf("%s of %s used", feature.FormatBytes(uint64(room.Used)), feature.FormatBytes(uint64(room.Limit)))
 	switch {
 	case len(room.Refused) > 0:
@@ -121,7 +122,7 @@ func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) feature.Pr
 		return p
 	}
 	names := feature.JoinLimited(limiting, func(m replica.LimitingMember) string { return feature.Label(replica.Member{ID: m.ID, Name: m.Name}) })
-	p.Hint = "to raise the quota, upgrade these members, or forget them if they are gone: " + names
+	p.Hint = "to raise the quota, give these members a profile other than wan, or forget them if they are gone: " + names
 	if q.Entries > limits.Entries || q.Bytes > limits.Bytes {
 		p.Detail = fmt.Sprintf("this node's state on topic %s (%d entries, %s) is too large for %s: they do not receive it, and it cannot grow",
 			q.Topic, q.Entries, feature.FormatBytes(uint64(q.Bytes)), names)

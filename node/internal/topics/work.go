@@ -161,6 +161,9 @@ func (ts *Set) makePool(s *Services) error {
 		return err
 	}
 	cfg := ts.workConfig()
+	if cfg.Key, err = ts.Replica.Host().Peerstore().PrivKey(ts.Replica.Host().ID()).Raw(); err != nil {
+		return err
+	}
 	cfg.Alive = ts.alive
 	cfg.Contact = func() nonce.Contact { return ts.contact(topic) }
 	cfg.Self, cfg.Workers, cfg.Logger = nonce.ID(self), s.Workers, ts.Log

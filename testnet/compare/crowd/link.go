@@ -64,8 +64,20 @@ func impair(link string) error {
 	return nil
 }
 
-// delayRegions creates a device that returns each packet, after regionDelay if its ports belong to different regions. A libp2p host
-// dials from its listening port, so the port identifies the node. Many kernels of virtual machines lack netem.
+// withinRegion reports whether an IPv4 packet stays in one region. A libp2p host dials from its listening port, so the port identifies
+// the node. If TCP cannot reuse that port, it dials from a new one, which names no region. Linux gives odd ports to listeners and even
+// ports to dialers, so a connection with an even port counts as distant. Otherwise it could be a shortcut between two regions.
+func withinRegion(packet []byte) bool {
+	ports := packet[4*(packet[0]&0xf):]
+	from, to := binary.BigEndian.Uint16(ports), binary.BigEndian.Uint16(ports[2:])
+	if packet[9] == unix.IPPROTO_TCP && (from%2 == 0 || to%2 == 0) {
+		return false
+	}
+	return from%regionCount == to%regionCount
+}
+
+// delayRegions creates a device that returns each packet, after regionDelay if it leaves its region. Many kernels of virtual machines
+// lack netem.
 func delayRegions() error {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -93,8 +105,7 @@ func delayRegions() error {
 	go func() {
 		buffer := make([]byte, 1<<16)
 		for n, err := device.Read(buffer); err == nil; n, err = device.Read(buffer) {
-			ports := buffer[4*(buffer[0]&0xf):] // after the IPv4 header
-			if binary.BigEndian.Uint16(ports)%regionCount == binary.BigEndian.Uint16(ports[2:])%regionCount {
+			if withinRegion(buffer) {
 				_, _ = device.Write(buffer[:n])
 			} else {
 				far <- packet{append([]byte(nil), buffer[:n]...), time.Now().Add(regionDelay)}

@@ -46,7 +46,6 @@ func (f *fleet) setKey(m *machine, key string) {
 
 // changeWriteRule puts existing keys under a write rule, moves the rule to another machine, and removes it.
 func (f *fleet) changeWriteRule() {
-	f.requireCurrent()
 	prefix := f.operatorKey("")
 	first := f.pick(isRunning, except(f.authority))
 	second := f.pick(isRunning, except(f.authority, first))
@@ -69,7 +68,6 @@ func (f *fleet) changeWriteRule() {
 
 // revoke expels a running guest. The key that it wrote goes, and the key that it deleted stays deleted.
 func (f *fleet) revoke() {
-	f.requireCurrent()
 	written, deleted := f.operatorKey("written"), f.operatorKey("deleted")
 	f.setKey(f.pick(isRunning), deleted)
 	guest := f.join(role{topics: []string{"main"}, guest: true})
@@ -83,7 +81,6 @@ func (f *fleet) revoke() {
 
 // revokeKeepingKeys replaces a machine that is no longer trusted, and keeps its keys.
 func (f *fleet) revokeKeepingKeys() {
-	f.requireCurrent()
 	m := f.pick(isRunning, f.isOrdinary)
 	f.overlap(f.authority, m)
 	f.join(m.role)
@@ -96,7 +93,6 @@ func (f *fleet) revokeKeepingKeys() {
 
 // visit lets an ephemeral member write and stop. The authority retires it during a later operation.
 func (f *fleet) visit() *machine {
-	f.requireCurrent()
 	m := f.join(role{topics: []string{"main", "few"}, ephemeral: true})
 	f.record(m, Failed)
 	f.stop(syscall.SIGTERM, m)
@@ -155,7 +151,6 @@ func (f *fleet) changeManyKeys() {
 
 // restoreLive restores a backup on the running network, which must undo none of the changes since.
 func (f *fleet) restoreLive() {
-	f.requireCurrent()
 	m, file := f.victim(), filepath.Join(f.dir, fmt.Sprint("backup-", f.step))
 	f.overlap(m)
 	f.repeat(m, "backup", file)

@@ -89,19 +89,17 @@ func (e *example) loseKeyDuringOverwrite() {
 
 func TestCheckerAcceptsPermittedOutcomes(t *testing.T) {
 	for name, change := range map[string]func(*example){
-		"the example":                   func(*example) {},
-		"failed write takes effect":     func(e *example) { e.keys.Values["changed"] = "v8" },
-		"unreplicated write survives":   func(e *example) { e.keys.Values["unreplicated"] = "v7" },
-		"deletion is on its way":        func(e *example) { e.keys.Settled, e.keys.Values["deleted"] = second(29), "v3" },
-		"key expires during the read":   func(e *example) { e.keys.End = second(100); delete(e.keys.Values, "leased") },
-		"gap without numbers":           func(e *example) { e.consumer.Deliveries[2] = Delivery{Step: 2, Author: "wiped"} },
-		"repetition after a rewind":     func(e *example) { e.deliver(Delivery{Rewind: true}, e.consumer.Deliveries[0]) },
-		"subscriber starts late":        func(e *example) { e.consumer = Subscriber{Created: 2} },
-		"dead member is forgotten":      func(e *example) { delete(e.ring.Members, "dead") },
-		"release 0.2 drops a job":       func(e *example) { e.jobs.Old = true; delete(e.jobs.Jobs, "j2") },
-		"older release withdraws early": func(e *example) { e.MixedUntil = 2; e.loseKeyDuringOverwrite() },
-		"watch skips a value":           func(e *example) { e.watch("changed", "v2", "v8") },
-		"watch reports removals":        func(e *example) { e.watch("deleted", "v3", ""); e.watch("expired", "v4", "") },
+		"the example":                 func(*example) {},
+		"failed write takes effect":   func(e *example) { e.keys.Values["changed"] = "v8" },
+		"unreplicated write survives": func(e *example) { e.keys.Values["unreplicated"] = "v7" },
+		"deletion is on its way":      func(e *example) { e.keys.Settled, e.keys.Values["deleted"] = second(29), "v3" },
+		"key expires during the read": func(e *example) { e.keys.End = second(100); delete(e.keys.Values, "leased") },
+		"gap without numbers":         func(e *example) { e.consumer.Deliveries[2] = Delivery{Step: 2, Author: "wiped"} },
+		"repetition after a rewind":   func(e *example) { e.deliver(Delivery{Rewind: true}, e.consumer.Deliveries[0]) },
+		"subscriber starts late":      func(e *example) { e.consumer = Subscriber{Created: 2} },
+		"dead member is forgotten":    func(e *example) { delete(e.ring.Members, "dead") },
+		"watch skips a value":         func(e *example) { e.watch("changed", "v2", "v8") },
+		"watch reports removals":      func(e *example) { e.watch("deleted", "v3", ""); e.watch("expired", "v4", "") },
 		"member dies a second time": func(e *example) {
 			e.Incidents = append(e.Incidents, Incident{4, "dead", Returned}, Incident{5, "dead", Failed})
 			e.DeathRuns[0].Started, e.DeathRuns[0].Step = 3, 5

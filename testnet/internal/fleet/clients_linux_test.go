@@ -81,15 +81,13 @@ func (f *fleet) exercise(m *machine) {
 		requests.Go(func() { f.changeKey(m, topic) })
 		requests.Go(func() { f.sendEvent(m, topic) })
 	}
-	if !runs02(m) {
-		requests.Go(func() { f.useServices(m) })
-	}
+	requests.Go(func() { f.useServices(m) })
 	f.block("writes on "+m.name, requests.Wait)
 }
 
 // exerciseAtStart is exercise for a machine that may not have synced yet. It also overwrites keys without reading them.
 func (f *fleet) exerciseAtStart(m *machine) {
-	if !before04(m) && !m.guest {
+	if !m.guest {
 		for _, topic := range m.topics {
 			f.requests.Go(func() { f.overwriteUnread(m, topic) })
 		}
@@ -205,7 +203,7 @@ func (f *fleet) planChanges(m *machine, read KeyRead) (writes []*Write) {
 		return read.Values[last.Key] == last.Value
 	})
 	count, batch := 1, 0
-	if !runs02(m) && rand.IntN(3) == 0 {
+	if rand.IntN(3) == 0 {
 		count, batch = 4, f.serial
 	}
 	for _, key := range keys[:min(count, len(keys))] {
@@ -349,7 +347,7 @@ func (f *fleet) submitJob() {
 	m := f.pick(isRunning)
 	spec := api.JobSpec{Kind: api.KindExec, Program: "cell", Range: api.Range{End: 4}, Chunk: 1, Stop: "all"}
 	want := Outcome{api.JobDone, []uint64{0, 1, 2, 3}}
-	if f.coin() && len(f.matching(runs02)) == 0 { // release 0.2 does not record that a job has failed
+	if f.coin() {
 		spec.Payload, spec.BackoffSeconds, want = "fail", 0.05, Outcome{api.JobFailed, []uint64{1, 2, 3}}
 	}
 	job, err := m.client.SubmitJob(ctx, spec)

@@ -12,7 +12,7 @@ import (
 // deleteHeavily deletes more keys than the memory budgets keep tombstones for. The faulty machine has the first batch.
 func (f *fleet) deleteHeavily() {
 	const batches, batchSize, prefix = 10, 1000, "bulk/"
-	m := f.pick(isWell, isCurrent)
+	m := f.pick(isWell)
 	transact := func(txn api.Txn) {
 		_, err := m.client.WithTopic("main").Transact(f.t.Context(), txn, api.TxnOptions{})
 		f.must(err)
@@ -37,8 +37,7 @@ func (f *fleet) deleteHeavily() {
 		transact(sets)
 		if batch == 0 {
 			awaitCount(batchSize)
-			// The adopted copies of older releases do not name their source, so no node can tell that they are obsolete.
-			f.overlap(append(f.matching(before05), m)...)
+			f.overlap(m)
 		}
 		f.changeKey(m, "main")
 		transact(deletes)

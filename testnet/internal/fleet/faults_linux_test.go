@@ -61,14 +61,11 @@ func (f *fleet) overlap(involved ...*machine) {
 	}
 	others := f.matching(isRunning, except(involved...))
 	m, kind := others[f.faultRNG.IntN(len(others))], f.nextFault()
-	if kind == outOfDisk && before04(m) { // those releases confirm writes that they cannot store
-		kind = paused
-	}
 	f.logf("  meanwhile %s is %s", m.name, kind)
 	if kind == down {
 		f.stop([]syscall.Signal{syscall.SIGTERM, syscall.SIGKILL}[f.faultRNG.IntN(2)], m)
 	}
-	if kind == cutOff && isCurrent(m) { // older releases take a follower for a witness
+	if kind == cutOff {
 		f.attachFollower(m)
 	}
 	f.locked(func() { m.fault = kind })

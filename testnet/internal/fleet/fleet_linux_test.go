@@ -96,7 +96,7 @@ type fleet struct {
 	followerKey  crypto.PrivKey
 	stopFollower func()
 
-	mu         sync.Mutex // guards the fields below, and each machine's process, release, fault, settled and topics
+	mu         sync.Mutex // guards the fields below, and each machine's process, old, fault, settled and topics
 	machines   []*machine // including retired ones; only the operator changes the list
 	history    History
 	serial     int   // makes values unique
@@ -126,9 +126,6 @@ func (f *fleet) runStep(name string, operation func(*fleet)) {
 func (f *fleet) beginStep(name string) {
 	f.step++
 	f.logf("step %d: %s", f.step, name)
-	if len(f.matching(before04)) > 0 {
-		f.history.MixedUntil = f.step
-	}
 	f.startClients()
 }
 

@@ -28,8 +28,6 @@ type History struct {
 	Jobs        []*Job
 	JobRuns     []JobRun
 	DeathRuns   []DeathRun
-
-	MixedUntil int // the last step in which a node ran a release before 0.4
 }
 
 // Incident is something that happened to a machine. Restarts are not recorded, because they excuse nothing.

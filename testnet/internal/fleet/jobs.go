@@ -31,7 +31,6 @@ type JobRead struct {
 	Step int
 	Node string
 	Jobs map[string]Outcome // by ID
-	Old  bool               // the node runs release 0.2, which drops a job together with its submitter
 }
 
 // CheckJobs verifies that every job has ended with its results.
@@ -41,7 +40,6 @@ func (h *History) CheckJobs(r JobRead) error {
 		got, listed := r.Jobs[j.ID]
 		switch {
 		case !h.binding(j.Request):
-		case !listed && r.Old && h.lastIncident(j.Node, r.Step).down():
 		case !listed:
 			errs = append(errs, fmt.Errorf("%s lacks job %s, which %s submitted in step %d", r.Node, j.ID, j.Node, j.Step))
 		case got.State != j.Want.State || !slices.Equal(got.Results, j.Want.Results):

@@ -49,10 +49,6 @@ func (h *History) writesByKey(topic string) map[string][]*Write {
 	return writes
 }
 
-// besideOlderRelease reports whether w may have replaced a value of a release before 0.4. Those withdraw the old value
-// at once, which can overtake the new one.
-func (h *History) besideOlderRelease(w *Write) bool { return w.Step <= h.MixedUntil }
-
 // shownBatches returns the batches of which r has a value. A node that has never been settled is still
 // receiving one writer's keys after another's, so it has none.
 func (h *History) shownBatches(r KeyRead) map[int]bool {
@@ -101,8 +97,6 @@ func (h *History) explains(writes []*Write, r KeyRead, value string, batches map
 			return true
 		case batches[w.Batch]:
 			return false
-		case value == "" && !settled && h.besideOlderRelease(w):
-			return true
 		case settled && h.binding(w.Request):
 			return false
 		}

@@ -26,7 +26,7 @@ import (
 // role is what a machine is used for. Its replacement inherits that.
 type role struct {
 	topics   []string
-	release  string // the older release that it runs, or "" for this version
+	old      bool // it runs the latest release instead of this version
 	voter    bool
 	worker   bool
 	inRing   bool
@@ -91,11 +91,7 @@ type process struct {
 func isRunning(m *machine) bool  { return m.process != nil }
 func isDown(m *machine) bool     { return m.process == nil && !hasFault(m) && !m.ephemeral }
 func isVoter(m *machine) bool    { return m.voter }
-func isOld(m *machine) bool      { return m.release != "" }
-func runs02(m *machine) bool     { return m.release == "0.2" }
-func before04(m *machine) bool   { return runs02(m) || m.release == "0.3" }
-func before05(m *machine) bool   { return before04(m) || m.release == "0.4" }
-func isCurrent(m *machine) bool  { return m.release == "" }
+func isOld(m *machine) bool      { return m.old }
 func isOriginal(m *machine) bool { return m.original }
 
 func isResponsive(m *machine) bool { return isRunning(m) && m.fault != paused }
@@ -141,7 +137,7 @@ func (f *fleet) newMachine(number int, r role) *machine {
 	m.port = porttest.Reserve(f.t)
 	m.address = fmt.Sprint("/ip4/127.0.0.1/tcp/", m.port)
 	if m.binary = testbin.Current(f.t); isOld(m) {
-		m.binary = testbin.Release(f.t, m.release)
+		m.binary = testbin.Release(f.t, testbin.Latest)
 	}
 	var err error
 	m.client, err = api.NewClient("unix:" + filepath.Join(m.home, "api.sock"))
@@ -193,9 +189,7 @@ func (f *fleet) configure(m *machine) {
 			delete(network, "authorities")
 		}
 	}
-	if !runs02(m) {
-		config["service"] = []table{f.configuredService(m)}
-	}
+	config["service"] = []table{f.configuredService(m)}
 	if m.handlers {
 		config["handler"] = []table{
 			{"name": "events", "on": "broadcast:*", "command": shell(eventProgram)},

@@ -80,12 +80,7 @@ func (f *fleet) initialRoles(plan []string) []role {
 	some(len(roles)/3, func(r *role) { r.topics = append(r.topics, "some") })
 	some(3, func(r *role) { r.topics = append(r.topics, "few") })
 	if slices.Contains(plan, "upgrade") {
-		releases, given := testbin.Runnable("0.2"), 0 // every run has all of them
-		slices.Reverse(releases)
-		some(max(len(roles)/3, len(releases)), func(r *role) {
-			r.release = releases[given%len(releases)]
-			given++
-		})
+		some(max(len(roles)/3, 2), func(r *role) { r.old = true })
 	}
 	some(len(roles)/4, func(r *role) { r.worker = true })
 	some(len(roles)/2, func(r *role) { r.inRing = true })
@@ -158,10 +153,10 @@ func (f *fleet) load() {
 }
 
 func (f *fleet) join(r role) *machine {
-	r.release = ""
+	r.old = false
 	f.overlap(f.authority)
 	m := f.provision(r)[0]
-	invited := !runs02(f.authority) && len(f.machines)%3 != 2 // two of three
+	invited := len(f.machines)%3 != 2 // two of three
 	if invited || r.ephemeral {
 		f.logf("  %s: joins by invite", m.name)
 		args := []string{"access", "invite", "--quiet", fmt.Sprint("--ephemeral=", r.ephemeral)}
@@ -200,7 +195,6 @@ func (f *fleet) restart() {
 
 func (f *fleet) newDisk() {
 	m := f.victim()
-	f.upgrade(m)
 	f.cycle(m, func() {
 		removed := f.removeDisk(m)
 		f.must(os.Mkdir(m.home, 0o700))
@@ -213,7 +207,6 @@ func (f *fleet) newDisk() {
 // restoreSnapshot rolls a machine back to the end of the first step that it took part in. That includes a voter's log.
 func (f *fleet) restoreSnapshot() {
 	m := f.victim()
-	f.upgrade(m)
 	f.cycle(m, func() {
 		f.removeDisk(m)
 		f.must(os.Rename(m.home+".snapshot", m.home))
@@ -226,7 +219,6 @@ func (f *fleet) restoreSnapshot() {
 // fail takes a machine down until it is repaired or retired. Another one takes its role.
 func (f *fleet) fail() {
 	m := f.pick(isRunning, f.isOrdinary)
-	f.upgrade(m)
 	f.overlap(f.authority, m)
 	f.exercise(m)
 	f.record(m, Failed)
@@ -280,15 +272,6 @@ func (f *fleet) replace(m *machine) {
 
 // retire takes a machine out of service, either while it runs or after it has stopped.
 func (f *fleet) retire(m *machine) {
-	// The command needs this version on the authority, on m, on another voter and on another holder of each topic.
-	other := except(m)
-	f.upgrade(f.authority, m)
-	if m.voter {
-		f.upgradeOne(other, isVoter)
-	}
-	for _, topic := range m.topics {
-		f.upgradeOne(other, isRunning, holds(topic))
-	}
 	f.overlap(f.authority, m)
 	if isRunning(m) {
 		f.exercise(m)
@@ -331,38 +314,15 @@ func (f *fleet) replaceAuthority() {
 	f.retire(former)
 }
 
-// upgrade moves those of the machines that run an older release to this version, one at a time.
-func (f *fleet) upgrade(machines ...*machine) {
-	for _, m := range machines {
-		if isOld(m) {
-			f.logf("  %s: upgraded", m.name)
-			f.stop(syscall.SIGTERM, m)
-			m.binary = testbin.Current(f.t)
-			f.locked(func() { m.release = "" })
-			f.start(m)
-		}
-	}
-}
-
+// upgradeAll moves the machines that run the latest release to this version, one at a time.
 func (f *fleet) upgradeAll() {
 	for _, m := range f.matching(isOld) {
 		f.overlap(m)
-		f.upgrade(m)
-	}
-}
-
-// requireCurrent upgrades the remaining machines in a step of their own.
-func (f *fleet) requireCurrent() {
-	if len(f.matching(isOld)) > 0 {
-		f.upgradeAll()
-		f.nextStep()
-	}
-}
-
-// upgradeOne makes sure that one of the machines that meet the conditions runs this version.
-func (f *fleet) upgradeOne(conditions ...func(*machine) bool) {
-	if !slices.ContainsFunc(f.matching(conditions...), isCurrent) {
-		f.upgrade(f.pick(conditions...))
+		f.logf("  %s: upgraded", m.name)
+		f.stop(syscall.SIGTERM, m)
+		m.binary = testbin.Current(f.t)
+		f.locked(func() { m.old = false })
+		f.start(m)
 	}
 }
 
@@ -370,7 +330,6 @@ func (f *fleet) upgradeOne(conditions ...func(*machine) bool) {
 func (f *fleet) moveTopic() {
 	const topic = "few"
 	from, to := f.pick(isRunning, holds(topic)), f.pick(isRunning, func(m *machine) bool { return !holds(topic)(m) })
-	f.upgrade(append(f.matching(isRunning, holds(topic)), to)...) // release 0.2 does not notice that a member has left a topic
 	f.logf("  %s joins topic %s, and %s leaves it", to.name, topic, from.name)
 	f.overlap(from, to)
 	f.run(to, "topics", "join", topic)

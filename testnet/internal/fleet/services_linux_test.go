@@ -1,6 +1,6 @@
 package fleet
 
-// This file holds the fleet's use of services. Machines of release 0.2 only forward them.
+// This file holds the fleet's use of services.
 
 import (
 	"context"
@@ -73,9 +73,6 @@ func (f *fleet) changeInstance(m *machine, i *Instance, status string, send func
 }
 
 func (f *fleet) checkCatalog(ctx context.Context, m *machine) error {
-	if runs02(m) {
-		return nil
-	}
 	list, err := m.client.Services(ctx, api.ServiceFilter{})
 	if err != nil {
 		return err

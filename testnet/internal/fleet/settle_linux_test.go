@@ -147,7 +147,7 @@ func (f *fleet) checkConsensus() {
 // awaitConvergence runs wait converged on one holder of each topic.
 func (f *fleet) awaitConvergence() {
 	done := map[string]bool{}
-	for _, m := range f.matching(isRunning, isCurrent) {
+	for _, m := range f.matching(isRunning) {
 		for _, topic := range m.topics {
 			if !done[topic] {
 				f.run(m, "wait", "converged", "--topic", topic)
@@ -189,7 +189,7 @@ func (f *fleet) checkJobs(ctx context.Context, m *machine) error {
 	if err != nil {
 		return err
 	}
-	read := JobRead{Step: f.step, Node: m.name, Jobs: map[string]Outcome{}, Old: runs02(m)}
+	read := JobRead{Step: f.step, Node: m.name, Jobs: map[string]Outcome{}}
 	for _, job := range jobs {
 		outcome := Outcome{State: job.State}
 		for _, found := range job.Found {
@@ -202,9 +202,6 @@ func (f *fleet) checkJobs(ctx context.Context, m *machine) error {
 
 func (f *fleet) checkEvents(ctx context.Context, m *machine) error {
 	f.collectRuns(m)
-	if runs02(m) && slices.ContainsFunc(f.history.Incidents, Incident.down) {
-		return nil // release 0.2 reports no gap for a departed author; the check follows the upgrade
-	}
 	var errs []error
 	if m.handler != nil {
 		errs = append(errs, f.history.CheckEvents(m.handler))

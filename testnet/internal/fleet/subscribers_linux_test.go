@@ -92,7 +92,7 @@ func (f *fleet) collectRuns(m *machine) {
 			m.handler.Deliveries = append(m.handler.Deliveries, f.delivery(fields[1], fields[2]))
 		case fields[0] == "job" && len(fields) == 2:
 			f.history.JobRuns = append(f.history.JobRuns, JobRun{f.step, m.name, fields[1]})
-		case fields[0] == "death" && !runs02(m): // release 0.2 takes old deaths for news
+		case fields[0] == "death":
 			f.history.DeathRuns = append(f.history.DeathRuns, DeathRun{f.step, m.name, m.process.step, f.nameOf(fields[1])})
 		}
 	}

@@ -3,7 +3,6 @@ package fleet
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -65,5 +64,5 @@ func (h *History) advance(writes []*Write, reached int, c KeyChange) (next int, 
 			return reached, true
 		}
 	}
-	return reached, c.Value == "" && slices.ContainsFunc(writes[reached:], h.besideOlderRelease)
+	return reached, false
 }

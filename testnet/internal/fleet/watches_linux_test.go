@@ -18,9 +18,6 @@ type watcher struct {
 }
 
 func (f *fleet) startWatcher(m *machine, topic string) {
-	if before04(m) {
-		return
-	}
 	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan struct{})
 	w := &watcher{stop: func() { cancel(); <-done }}

@@ -17,7 +17,7 @@ import (
 )
 
 // Releases names the released versions, oldest first.
-var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6"}
+var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7"}
 
 // Latest is the newest release.
 var Latest = Releases[len(Releases)-1]
@@ -30,6 +30,7 @@ var Commits = map[string]string{
 	"0.4": "1e2383e415fb8aa7ccd5145c96397d3cb7afdb59",
 	"0.5": "d4c10ea15cc561eca91c0e4cd9ae55882d24ba80",
 	"0.6": "2c1f8dee3e251fd2a5e65cd7022baa8efd612492",
+	"0.7": "10e4d7d5d73a0ab8ce93bc8eb5372edf72e8762d",
 }
 
 const (
@@ -37,19 +38,7 @@ const (
 	binaryEnv = "P2PNODE_TEST_BINARY"
 	// releasesEnv names a directory that keeps the binaries of the releases between runs.
 	releasesEnv = "P2PNODE_TEST_RELEASES"
-	// allReleasesEnv, if set, lets tests run every release.
-	allReleasesEnv = "P2PNODE_TEST_ALL_RELEASES"
 )
-
-// Runnable returns the releases from oldest on that tests may build, oldest first. A release takes minutes to build, so by default
-// only the last two are.
-func Runnable(oldest string) []string {
-	first := slices.Index(Releases, oldest)
-	if os.Getenv(allReleasesEnv) == "" {
-		first = max(first, len(Releases)-2)
-	}
-	return slices.Clone(Releases[first:])
-}
 
 var (
 	scratch string   // created and removed by Main
@@ -100,7 +89,7 @@ func Current(t testing.TB) string {
 	})
 }
 
-// Release returns the path of a released p2pnode. It skips the test if the release is not Runnable.
+// Release returns the path of a released p2pnode. Only tests that make fixtures run one before Latest.
 func Release(t testing.TB, version string) string {
 	t.Helper()
 	source, dir := Source(t, version), os.Getenv(releasesEnv)
@@ -131,9 +120,6 @@ func Source(t testing.TB, version string) string {
 		t.Skip("needs release " + version)
 	}
 	require.Contains(t, Commits, version)
-	if Runnable(version)[0] != version {
-		t.Skipf("needs release %s: set %s=1", version, allReleasesEnv)
-	}
 	return once(t, scratch, "source-"+version, func(source string) error {
 		module, err := exec.Command("go", "env", "GOMOD").Output()
 		if err != nil {

@@ -1,81 +1,129 @@
 package config
 
+// This file words the mistakes of a configuration file. The errors of go-toml are not passed on: each repeats seven whole lines,
+// and takes time in proportion to the file.
+
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
-// checkTOML checks the encoding and syntax of a configuration file, and that its keys exist. The excerpts in its errors are go-toml's.
-func checkTOML(file string, text []byte) error {
-	for i, line := range bytes.Split(text, []byte("\n")) {
-		if !utf8.Valid(line) {
-			return node.NewError(node.CodeBadConfig, nil, fmt.Sprintf("%s:%d: the line is not UTF-8\n%d| %s", file, i+1, i+1, display.PlainLines(string(line))),
+// Guesses, so that an error fits on a screen.
+const (
+	maxExcerpt     = 120 // bytes of a line or a key
+	maxUnknownKeys = 10
+)
+
+// document is a configuration file.
+type document struct {
+	file string
+	text []byte
+}
+
+// lineAt returns the number of the line that has the byte at offset, and its text before and from that byte.
+func (d document) lineAt(offset int) (number int, before, after []byte) {
+	before = d.text[:offset]
+	after, _, _ = bytes.Cut(d.text[offset:], []byte("\n"))
+	return bytes.Count(before, []byte("\n")) + 1, before[bytes.LastIndexByte(before, '\n')+1:], after
+}
+
+// excerpt returns the line at offset, cut around that place if it is long. With a note, it underlines length bytes from there.
+func (d document) excerpt(offset, length int, note string) string {
+	number, before, after := d.lineAt(offset)
+	start := string(before)
+	if cut := len(start) - maxExcerpt/2; cut > 0 && len(before)+len(after) > maxExcerpt {
+		start = "…" + strings.ToValidUTF8(start[cut:], "")
+	}
+	start, end := fmt.Sprintf("%d| %s", number, display.PlainLines(start)), input.Clip(string(after), maxExcerpt)
+	if note == "" {
+		return start + display.PlainLines(end)
+	}
+	indent := strings.Map(func(r rune) rune {
+		if r == '\t' {
+			return r
+		}
+		return ' '
+	}, start)
+	underline := strings.Repeat("~", max(1, utf8.RuneCountInString(end[:min(length, len(end))])))
+	return start + display.PlainLines(end) + "\n" + indent + underline + " " + note
+}
+
+func (d document) checkEncoding() error {
+	for offset := 0; offset < len(d.text); {
+		r, size := utf8.DecodeRune(d.text[offset:])
+		if r == utf8.RuneError && size == 1 {
+			line, _, _ := d.lineAt(offset)
+			return node.NewError(node.CodeBadConfig, nil, fmt.Sprintf("%s:%d: the line is not UTF-8\n%s", d.file, line, d.excerpt(offset, 0, "")),
 				"save the file as UTF-8")
 		}
+		offset += size
 	}
-	into := reflect.New(mirror(reflect.TypeFor[node.Config]()))
-	err := toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(into.Interface())
-	var unknown *toml.StrictMissingError
-	var wrong *toml.DecodeError
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &unknown):
-		return unknownKeys(file, unknown)
-	case errors.As(err, &wrong):
-		return syntaxError(file, text, wrong)
-	default:
-		return node.NewError(node.CodeBadConfig, err, fmt.Sprintf("%s: %v", file, err), "")
-	}
+	return nil
 }
 
-// mirror returns a type with the sections and keys of t, in which a key can have any value.
-func mirror(t reflect.Type) reflect.Type {
-	switch {
-	case isTableList(t):
-		return reflect.SliceOf(mirror(t.Elem()))
-	case t.Kind() != reflect.Struct:
-		return reflect.TypeFor[any]()
-	}
-	var fields []reflect.StructField
-	for f := range t.Fields() {
-		fields = append(fields, reflect.StructField{Name: f.Name, Type: mirror(f.Type), Tag: f.Tag})
-	}
-	return reflect.StructOf(fields)
+// unknownKey is a key that no setting has.
+type unknownKey struct {
+	prefix string // that of its section, as in service[2].
+	at     *tomlNode
 }
 
-// unknownKeys returns an error that lists every unknown key, with one suggestion for each.
-func unknownKeys(file string, e *toml.StrictMissingError) error {
+var tableIndex = regexp.MustCompile(`\[\d+\]`)
+
+// String returns the key as the reference writes it. An unknown section is named with its first key.
+func (k unknownKey) String() string {
+	key := tableIndex.ReplaceAllString(k.prefix, "") + k.at.name
+	if k.at.kind == unstable.Table && len(k.at.values) > 0 {
+		key += "." + k.at.values[0].name
+	}
+	return input.Clip(key, maxExcerpt)
+}
+
+// unknownKeys returns an error that lists the first unknown keys once each, with a suggestion.
+func (d document) unknownKeys(all []unknownKey) error {
+	slices.SortStableFunc(all, func(a, b unknownKey) int { return a.at.offset - b.at.offset })
+	var first []unknownKey
+	counts := map[string]int{}
+	for _, k := range all {
+		key := k.String()
+		if counts[key]++; counts[key] == 1 {
+			first = append(first, k)
+		}
+	}
 	var names, excerpts, meant []string
-	for i := range e.Errors {
-		key := strings.Join(e.Errors[i].Key(), ".")
-		names = append(names, fmt.Sprintf("%q", key))
-		excerpts = append(excerpts, strings.ReplaceAll(excerpt(&e.Errors[i]), "unknown field", "unknown key"))
-		if best := LikelyKey(key); best != "" {
+	for _, k := range first[:min(len(first), maxUnknownKeys)] {
+		name := fmt.Sprintf("%q", k)
+		if n := counts[k.String()]; n > 1 {
+			name += fmt.Sprintf(" (%d times)", n)
+		}
+		names, excerpts = append(names, name), append(excerpts, d.excerpt(k.at.offset, len(k.at.name), "unknown key"))
+		if best := LikelyKey(k.String()); best != "" {
 			meant = append(meant, fmt.Sprintf("%q", best))
 		}
 	}
-	what := "unknown key "
+	what, hint := "unknown key "+names[0], ""
 	if len(names) > 1 {
-		what = "unknown keys "
+		what = "unknown keys " + strings.Join(names, ", ")
 	}
-	hint := ""
+	if len(first) > len(names) {
+		what += fmt.Sprintf(" and %d more", len(first)-len(names))
+	}
 	if len(meant) > 0 {
 		hint = "did you mean " + strings.Join(meant, " and ") + "?"
 	}
-	return node.NewError(node.CodeUnknownConfigKey, e,
-		what+strings.Join(names, ", ")+" in "+file+"\n"+strings.Join(excerpts, "\n---\n"), hint)
+	return node.NewError(node.CodeUnknownConfigKey, nil, what+" in "+d.file+"\n"+strings.Join(excerpts, "\n"), hint)
 }
 
 // LikelyKey is the key that was meant by one that does not exist: the same one in another section, or one spelt alike.
@@ -106,27 +154,34 @@ func LikelyKey(key string) string {
 // unquoted matches a line whose value is not a string, an array or a table.
 var unquoted = regexp.MustCompile(`^\s*([\w.]+)\s*=\s*([^\s"'\[{#][^"#]*?)\s*(#.*)?$`)
 
-// syntaxError explains an error of go-toml without naming Go types.
-func syntaxError(file string, text []byte, e *toml.DecodeError) error {
-	message := strings.TrimPrefix(e.Error(), "toml: ")
-	line, _ := e.Position()
-	source := strings.Split(string(text), "\n")[line-1]
-	said, hint := message, ""
+// locate returns the place that an error of go-toml refers to.
+func (d document) locate(err error) (offset, length int) {
+	if e, ok := errors.AsType[*unstable.ParserError](err); ok { // its highlight is a slice of the text
+		return min(cap(d.text)-cap(e.Highlight), len(d.text)), len(e.Highlight)
+	}
+	if e, ok := errors.AsType[*toml.DecodeError](err); ok {
+		line, column := e.Position()
+		for range line - 1 {
+			offset += bytes.IndexByte(d.text[offset:], '\n') + 1
+		}
+		return offset + column - 1, 1
+	}
+	return 0, 0
+}
+
+// syntaxError explains an error of go-toml.
+func (d document) syntaxError(err error) error {
+	message := input.Clip(strings.TrimPrefix(err.Error(), "toml: "), 2*maxExcerpt)
+	offset, length := d.locate(err)
+	line, before, after := d.lineAt(offset)
+	source, hint := string(before)+string(after), ""
 	switch m := unquoted.FindStringSubmatch(source); {
-	case strings.HasPrefix(message, "cannot "):
-		said = "is a section: write [NAME] or [[NAME]] as 'p2pnode init' does, with its keys on the following lines"
 	case strings.ContainsAny(source, "“”‘’"):
 		hint = `replace the typographic quotes with "`
 	case strings.ContainsFunc(source, func(r rune) bool { return r > unicode.MaxASCII && unicode.In(r, unicode.Zs, unicode.Cf) }):
 		hint = "the line has a no-break space or an invisible character, as text copied from a web page can: type it again"
 	case m != nil && !strings.Contains(message, "already"):
-		hint = fmt.Sprintf("put the value in quotes: %s = %q", m[1], m[2])
+		hint = fmt.Sprintf("put the value in quotes: %s = %q", input.Clip(m[1], maxExcerpt), input.Clip(m[2], maxExcerpt))
 	}
-	what := fmt.Sprintf("%s:%d: ", file, line)
-	if key := strings.Join(e.Key(), "."); key != "" {
-		what += key + " "
-	}
-	return node.NewError(node.CodeBadConfig, e, what+said+"\n"+strings.ReplaceAll(excerpt(e), message, said), hint)
+	return node.NewError(node.CodeBadConfig, err, fmt.Sprintf("%s:%d: %s\n%s", d.file, line, message, d.excerpt(offset, length, "here")), hint)
 }
-
-func excerpt(e *toml.DecodeError) string { return strings.TrimRight(e.String(), "\n") }

@@ -48,7 +48,7 @@ const (
 // These help to recognize an invite where it does not belong.
 const (
 	InvitePrefix = "p2pinv1_"
-	InviteHint   = "to join with an invite, run 'p2pnode run --invite TOKEN', or set P2PNODE_INVITE"
+	InviteHint   = "to join with an invite, run 'p2pnode run --invite @FILE', or set P2PNODE_INVITE"
 )
 
 // IsInvite reports whether arg contains an invite.
@@ -235,7 +235,7 @@ func readConfigFile(file string, paths node.Paths) (name string, text []byte, er
 func configFlag(f *pflag.Flag) (string, any) {
 	all := Settings()
 	i := slices.IndexFunc(all, func(s Setting) bool { return s.Tag.Get("flag") == f.Name })
-	if i < 0 || !f.Changed {
+	if i < 0 || !f.Changed || tickets[all[i].Key] != "" && f.Value.String() == "" {
 		return "", nil
 	}
 	key, texts := all[i].Key, []string{f.Value.String()}
@@ -277,7 +277,7 @@ func environment(environ []string, warn func(string)) (koanf.Provider, error) {
 			case !ok && !slices.Contains(others, name):
 				warn(fmt.Sprintf("unknown environment variable %s%s", display.Plain(name), display.DidYouMean(name, names)))
 				return "", nil
-			case !ok || text == "":
+			case !ok || text == "" || tickets[s.Key] != "" && strings.TrimSpace(text) == "":
 				return "", nil
 			}
 			value, err := s.Parse(strings.TrimRight(text, "\r\n")) // an env file may have CRLF line ends

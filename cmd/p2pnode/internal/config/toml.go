@@ -10,9 +10,9 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/display"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -24,18 +24,24 @@ import (
 type tomlNode struct {
 	kind   unstable.Kind // Table for any table, and Array for any array
 	line   int           // where its key first appears, from 1
+	offset int           // the same in bytes
 	name   string        // the last part of its key
 	text   string        // a scalar, without quotes and escapes
 	values []*tomlNode   // the items of an array or the fields of a table, in order
 }
 
-// field returns the named field of a table, and creates it as an empty table if needed.
-func (l *tomlNode) field(name string, line int) *tomlNode {
-	if i := slices.IndexFunc(l.values, func(f *tomlNode) bool { return f.name == name }); i >= 0 {
+// maxTableKeys limits the keys of one table, because the search for a repeated key takes quadratic time, also in go-toml. No
+// section or map can have as many.
+const maxTableKeys = 512
+
+// field returns the field of a table that has the name of f, and adds f if there is none.
+func (l *tomlNode) field(f *tomlNode) *tomlNode {
+	searched := l.values[:min(len(l.values), maxTableKeys)]
+	if i := slices.IndexFunc(searched, func(old *tomlNode) bool { return old.name == f.name }); i >= 0 {
 		return l.values[i]
 	}
-	l.values = append(l.values, &tomlNode{kind: unstable.Table, line: line, name: name})
-	return l.values[len(l.values)-1]
+	l.values = append(l.values, f)
+	return f
 }
 
 func (l *tomlNode) scalar() bool { return l.kind != unstable.Table && l.kind != unstable.Array }
@@ -53,8 +59,8 @@ func (l *tomlNode) String() string {
 	return l.text
 }
 
-// parseTOML returns the root table of a document that checkTOML has accepted.
-func parseTOML(text []byte) *tomlNode {
+// parseTOML returns the root table of a document, up to a syntax error. It does not notice a key that is defined twice.
+func parseTOML(text []byte) (*tomlNode, error) {
 	var p tomlParser
 	p.Reset(text)
 	root := &tomlNode{kind: unstable.Table}
@@ -63,14 +69,14 @@ func parseTOML(text []byte) *tomlNode {
 		case unstable.Table:
 			table, _ = p.find(root, e)
 		case unstable.ArrayTable:
-			list, line := p.find(root, e)
-			table = &tomlNode{kind: unstable.Table, line: line}
+			list, key := p.find(root, e)
+			table = &tomlNode{kind: unstable.Table, line: key.line, offset: key.offset}
 			list.kind, list.values = unstable.Array, append(list.values, table)
 		case unstable.KeyValue:
 			p.assign(table, e)
 		}
 	}
-	return root
+	return root, p.Error()
 }
 
 type tomlParser struct {
@@ -87,16 +93,17 @@ func (p *tomlParser) lineAt(offset uint32) int {
 	return p.newlines + 1
 }
 
-// find follows the dotted key of e from a table, and also returns the line of e.
-func (p *tomlParser) find(l *tomlNode, e *unstable.Node) (found *tomlNode, line int) {
+// find follows the dotted key of e from a table, and also returns the last part of that key.
+func (p *tomlParser) find(l *tomlNode, e *unstable.Node) (found, part *tomlNode) {
 	for key := e.Key(); key.Next(); {
 		if l.kind == unstable.Array && len(l.values) > 0 {
 			l = l.values[len(l.values)-1]
 		}
-		line = p.lineAt(key.Node().Raw.Offset)
-		l = l.field(string(key.Node().Data), line)
+		offset := key.Node().Raw.Offset
+		part = &tomlNode{kind: unstable.Table, line: p.lineAt(offset), offset: int(offset), name: string(key.Node().Data)}
+		l = l.field(part)
 	}
-	return l, line
+	return l, part
 }
 
 func (p *tomlParser) assign(table *tomlNode, pair *unstable.Node) {
@@ -114,7 +121,7 @@ func (p *tomlParser) fill(l *tomlNode, value *unstable.Node) {
 	case unstable.Array:
 		l.kind = unstable.Array
 		for items := value.Children(); items.Next(); {
-			item := &tomlNode{line: l.line}
+			item := &tomlNode{line: l.line, offset: l.offset}
 			p.fill(item, items.Node())
 			l.values = append(l.values, item)
 		}
@@ -126,7 +133,8 @@ func (p *tomlParser) fill(l *tomlNode, value *unstable.Node) {
 // LinesOf returns the line, from 1, on which each section and setting of a configuration file first appears.
 func LinesOf(text []byte) map[string]int {
 	lines := map[string]int{}
-	for _, section := range parseTOML(text).values {
+	root, _ := parseTOML(text) // it has been loaded
+	for _, section := range root.values {
 		lines[strings.ToLower(section.name)] = section.line
 		for _, l := range section.values {
 			lines[strings.ToLower(section.name+"."+l.name)] = l.line
@@ -135,49 +143,68 @@ func LinesOf(text []byte) map[string]int {
 	return lines
 }
 
-// ReadTOML returns the settings in the text of a configuration file, or an error that lists every value that it cannot parse.
+// ReadTOML returns the settings in the text of a configuration file, or an error that lists its mistakes.
 func ReadTOML(file string, text []byte) (tree, error) {
-	if err := checkTOML(file, text); err != nil {
+	doc := document{file, text}
+	if err := doc.checkEncoding(); err != nil {
 		return nil, err
 	}
-	var r settingsReader
-	all := r.table(parseTOML(text), reflect.TypeFor[node.Config](), "")
-	cause := &node.ConfigError{Faults: r.faults}
-	switch len(r.faults) {
-	case 0:
-		return all, nil
-	case 1:
-		source := strings.Split(string(text), "\n")[r.line-1]
-		detail := fmt.Sprintf("%s:%d: %s %s\n%d| %s", file, r.line, r.faults[0].Field, r.faults[0].Want, r.line, display.PlainLines(source))
-		return nil, node.NewError(node.CodeBadConfig, cause, detail, "")
+	root, err := parseTOML(text)
+	if err != nil {
+		return nil, doc.syntaxError(err)
 	}
-	return nil, node.NewError(node.CodeBadConfig, cause, file+": "+cause.Error(), "")
+	var r settingsReader
+	all := r.table(root, reflect.TypeFor[node.Config](), "")
+	cause := &node.ConfigError{Faults: r.faults}
+	switch {
+	case len(r.unknown) > 0:
+		return nil, doc.unknownKeys(r.unknown)
+	case len(r.faults) == 1:
+		detail := fmt.Sprintf("%s:%d: %s %s\n", file, r.last.line, r.faults[0].Field, input.Clip(r.faults[0].Want, maxExcerpt*2))
+		return nil, node.NewError(node.CodeBadConfig, cause, detail+doc.excerpt(r.last.offset, 0, ""), "")
+	case len(r.faults) > 1:
+		return nil, node.NewError(node.CodeBadConfig, cause, file+": "+cause.Error(), "")
+	}
+	if err := toml.Unmarshal(text, new(map[string]any)); err != nil { // last, because it is slow for many unknown keys
+		return nil, doc.syntaxError(err)
+	}
+	return all, nil
 }
 
-// settingsReader turns TOML nodes into the values of settings, and collects the faults.
+// settingsReader turns TOML nodes into the values of settings, and collects the mistakes.
 type settingsReader struct {
-	faults []node.Fault
-	line   int // of the last fault
+	unknown []unknownKey
+	faults  []node.Fault
+	last    *tomlNode // of the last fault
 }
 
 func (r *settingsReader) fault(key string, l *tomlNode, want string) {
-	r.faults, r.line = append(r.faults, node.Fault{Field: key, Value: l.String(), Want: want}), l.line
+	r.faults, r.last = append(r.faults, node.Fault{Field: key, Value: l.String(), Want: want}), l
 }
 
-// table reads the fields of the struct type t. Keys may be in any case, as in checkTOML.
+// table reads the fields of the struct type t. Keys may be in any case.
 func (r *settingsReader) table(table *tomlNode, t reflect.Type, prefix string) map[string]any {
-	all := map[string]any{}
+	if table.kind != unstable.Table {
+		r.fault(strings.TrimSuffix(prefix, "."), table,
+			"is a section: write [NAME] or [[NAME]] as 'p2pnode init' does, with its keys on the following lines")
+		return nil
+	}
+	all, unread := map[string]any{}, slices.Clone(table.values)
 	for f := range t.Fields() {
 		name := f.Tag.Get(TOMLTag)
-		for _, l := range table.values {
-			if !strings.EqualFold(l.name, name) {
-				continue
+		unread = slices.DeleteFunc(unread, func(l *tomlNode) bool {
+			if name == "-" || !strings.EqualFold(l.name, name) {
+				return false
 			}
 			if _, twice := all[name]; twice {
 				r.fault(prefix+name, l, "appears twice, in different case")
 			}
 			all[name] = r.value(l, Setting{prefix + name, f.Type, f.Tag})
-		}
+			return true
+		})
+	}
+	for _, l := range unread {
+		r.unknown = append(r.unknown, unknownKey{prefix, l})
 	}
 	return all
 }
@@ -188,7 +215,7 @@ func (r *settingsReader) value(l *tomlNode, s Setting) any {
 		return r.table(l, s.Type, s.Key+".")
 	case isTableList(s.Type):
 		items := l.values
-		if l.kind == unstable.Table { // [handler] for [[handler]]
+		if l.kind != unstable.Array { // [handler] for [[handler]]
 			items = []*tomlNode{l}
 		}
 		tables := []any{}
@@ -219,6 +246,8 @@ func parseNode(l *tomlNode, s Setting) (any, error) {
 		texts, pairs[item.name] = append(texts, item.text), item.text
 	}
 	switch kind := s.Type.Kind(); {
+	case l.kind == unstable.Table && len(l.values) > maxTableKeys:
+		return nil, fmt.Errorf("has more than %d keys", maxTableKeys)
 	case l.kind == unstable.Table && kind == reflect.Map:
 		return pairs, nil
 	case l.kind == unstable.Table, l.kind == unstable.Array && !isList(s.Type) && kind != reflect.Map,

@@ -15,23 +15,26 @@ import (
 // CodeLifetime is how long the code in a URL is valid.
 const CodeLifetime = time.Minute
 
-// secret is the hash of a code or a cookie. Looking up hashes keeps the time of a lookup from revealing the value.
+// secret is the hash of a code or a token. Looking up hashes keeps the time of a lookup from revealing the value.
 type secret [sha256.Size]byte
 
 func secretOf(text string) secret { return sha256.Sum256([]byte(text)) }
 
-// access holds the unused codes, and the cookies for which codes were exchanged. The zero value admits nobody.
+// access holds the unused codes, and the tokens for which codes were exchanged. The zero value admits nobody.
+//
+// A token is no cookie, because a browser sends cookies to every port of a host. The page keeps it in the storage of its
+// origin, and sends it in the query, since a WebSocket cannot set headers.
 type access struct {
-	mu      sync.Mutex
-	codes   map[secret]time.Time // when each expires
-	cookies map[secret]bool
+	mu     sync.Mutex
+	codes  map[secret]time.Time // when each expires
+	tokens map[secret]bool
 }
 
 func (a *access) newCode(now time.Time) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.codes == nil {
-		a.codes, a.cookies = map[secret]time.Time{}, map[secret]bool{}
+		a.codes, a.tokens = map[secret]time.Time{}, map[secret]bool{}
 	}
 	maps.DeleteFunc(a.codes, func(_ secret, expires time.Time) bool { return now.After(expires) })
 	code := rand.Text()
@@ -39,8 +42,8 @@ func (a *access) newCode(now time.Time) string {
 	return code
 }
 
-// redeem uses up a code and returns the value of a new cookie.
-func (a *access) redeem(code string, now time.Time) (cookie string, ok bool) {
+// redeem uses up a code and returns a new token.
+func (a *access) redeem(code string, now time.Time) (token string, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	expires, ok := a.codes[secretOf(code)]
@@ -48,39 +51,34 @@ func (a *access) redeem(code string, now time.Time) (cookie string, ok bool) {
 		return "", false
 	}
 	delete(a.codes, secretOf(code))
-	cookie = rand.Text()
-	a.cookies[secretOf(cookie)] = true
-	return cookie, true
+	token = rand.Text()
+	a.tokens[secretOf(token)] = true
+	return token, true
 }
 
 func (a *access) admits(r *http.Request) bool {
-	cookie, err := r.Cookie(cookieName(r))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return err == nil && a.cookies[secretOf(cookie.Value)]
+	return a.tokens[secretOf(r.URL.Query().Get("token"))]
 }
-
-// cookieName includes the port, because browsers share cookies between ports and several dashboards may be open.
-func cookieName(r *http.Request) string { return "p2pnode-ui-" + (&url.URL{Host: r.Host}).Port() }
 
 const newLinkHint = "Press Enter in the terminal that runs 'p2pnode ui' to get a new URL."
 
-// login exchanges a code for a cookie.
+// login exchanges a code for a token. A browser that is signed in needs none.
 func (a *access) login(w http.ResponseWriter, r *http.Request) {
 	var body struct{ Code string }
 	if !readJSON(w, r, &body) {
 		return
 	}
-	if cookie, ok := a.redeem(body.Code, time.Now()); ok {
-		http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: cookie, Path: "/ui/api/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
-	} else if !a.admits(r) {
+	token, ok := a.redeem(body.Code, time.Now())
+	if !ok && !a.admits(r) {
 		writeJSON(w, http.StatusUnauthorized, failure{"This URL has expired or was already used.", newLinkHint})
 		return
 	}
-	writeJSON(w, http.StatusOK, struct{}{})
+	writeJSON(w, http.StatusOK, map[string]string{"token": token})
 }
 
-// require passes on only the requests that have a valid cookie.
+// require passes on only the requests that have a valid token.
 func (a *access) require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !a.admits(r) {
@@ -92,7 +90,7 @@ func (a *access) require(next http.Handler) http.Handler {
 }
 
 // guard sets the security headers. It refuses unknown host names, which DNS rebinding would produce, and requests by pages of other
-// origins. SameSite does not cover the latter, since all ports of a host are one site.
+// origins.
 func guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

@@ -6,10 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
 )
@@ -25,13 +25,12 @@ type action struct {
 	Node  string `json:"node"`
 	Topic string `json:"topic"`
 	Key   string `json:"key"`
-	Value string `json:"value"`
 	Job   string `json:"job"`
 
-	Data        []byte      `json:"data"` // the value, if it need not be text
-	ContentType string      `json:"content_type"`
-	Expires     api.Time    `json:"expires"`
-	IfVersion   *api.Uint64 `json:"if_version"` // the version that the user saw; 0 if the key was absent
+	Data        []byte   `json:"data"` // the value
+	ContentType string   `json:"content_type"`
+	Expires     api.Time `json:"expires"`
+	IfMatch     string   `json:"if_match"` // the ETag of the write that the page has shown; "" requires that the key is absent
 
 	Groups [][]string `json:"groups"` // of a partition
 	Amount float64    `json:"amount"` // milliseconds of delay, or percent of loss
@@ -49,50 +48,54 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request) {
 	// Closing the page must not leave a restart half done.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), actionTimeout)
 	defer cancel()
-	err := s.do(ctx, a)
+	written, err := s.do(ctx, a)
 	s.announceAction()
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == node.CodeVersionConflict {
-		writeJSON(w, http.StatusConflict, failure{"The key has changed in the meantime.", "Nothing was written."})
+	if c, ok := errors.AsType[*conflict](err); ok {
+		writeJSON(w, http.StatusConflict, c)
 		return
 	}
-	if err != nil {
+	switch {
+	case unanswered(err):
+		writeJSON(w, http.StatusGatewayTimeout, failure{"The node did not answer.", "It may have made the change, or make it when it continues."})
+	case err != nil:
 		writeJSON(w, http.StatusUnprocessableEntity, failureOf(err))
-		return
+	default:
+		writeJSON(w, http.StatusOK, written)
 	}
-	writeJSON(w, http.StatusOK, struct{}{})
 }
 
-func (s *Server) do(ctx context.Context, a action) error {
+// unanswered reports whether err leaves open what became of a request, because the node may have received it.
+func unanswered(err error) bool {
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		return false
+	}
+	_, broken := errors.AsType[*api.UnreachableError](err)
+	return broken || errors.Is(err, context.DeadlineExceeded)
+}
+
+// do carries out a. If that writes a key, it returns the new entry.
+func (s *Server) do(ctx context.Context, a action) (written *api.Value, err error) {
 	c, release, err := s.client(a.Node, a.Topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer release()
 	brief, cancel := context.WithTimeout(ctx, briefTimeout)
 	defer cancel()
 	switch a.Name {
-	case "set":
-		o := api.WriteOptions{ContentType: a.ContentType, IfVersion: (*uint64)(a.IfVersion)}
-		if !a.Expires.IsZero() {
-			o.TTL = max(time.Until(a.Expires.Time).Round(time.Millisecond), time.Second)
-		}
-		if a.Data == nil {
-			a.Data = []byte(a.Value)
-		}
-		_, err = c.Set(brief, a.Key, a.Data, o)
-	case "delete":
-		_, err = c.Delete(brief, a.Key, api.WriteOptions{IfVersion: (*uint64)(a.IfVersion)})
+	case "set", "delete":
+		return writeKey(brief, c, a)
 	case "cancel":
 		_, err = c.CancelJob(brief, a.Job)
 	case "netcheck":
 		_, err = c.Netcheck(ctx, "")
 	default:
 		if s.cfg.Testnet == nil {
-			return fmt.Errorf("there is no action %q outside a testnet", a.Name)
+			return nil, fmt.Errorf("there is no action %q outside a testnet", a.Name)
 		}
-		return doInTestnet(ctx, *s.cfg.Testnet, a)
+		err = doInTestnet(ctx, *s.cfg.Testnet, a)
 	}
-	return err
+	return nil, err
 }
 
 func doInTestnet(ctx context.Context, o testnet.Options, a action) (err error) {

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -55,6 +56,7 @@ func New(cfg Config) *Server {
 	private.HandleFunc("GET /ui/api/stream", s.stream)
 	private.HandleFunc("GET /ui/api/keys", read(s, listKeys))
 	private.HandleFunc("GET /ui/api/key", read(s, keyHistory))
+	private.HandleFunc("GET /ui/api/link", read(s, topicLink))
 	private.HandleFunc("GET /ui/api/sim", s.simulate)
 	private.HandleFunc("POST /ui/api/actions", s.act)
 
@@ -88,9 +90,22 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
-// session tells the page what it may offer.
-func (s *Server) session(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, map[string]any{"write": s.cfg.Write, "testnet": s.cfg.Testnet != nil, "node": s.nodeName("")})
+// session tells the page what it may offer, and which node to show: the one in its URL, if the testnet has it.
+func (s *Server) session(w http.ResponseWriter, r *http.Request) {
+	name := r.URL.Query().Get("node")
+	if _, release, err := s.client(name, ""); err != nil {
+		name = ""
+	} else {
+		release()
+	}
+	writeJSON(w, http.StatusOK, map[string]any{"write": s.cfg.Write, "testnet": s.cfg.Testnet != nil, "node": s.nodeName(name)})
+}
+
+// topicLink returns what `p2pnode link` prints. It gives up early, because a late answer would replace the clipboard unexpectedly.
+func topicLink(ctx context.Context, c *api.Client, q url.Values) (api.Link, error) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	return c.Link(ctx, q.Get("topic"))
 }
 
 // nodeName returns the testnet node that a request means by name, or "" outside a testnet.

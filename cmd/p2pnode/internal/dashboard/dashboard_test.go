@@ -1,8 +1,6 @@
 package dashboard
 
 import (
-	"bufio"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -18,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gorilla/websocket"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -41,16 +40,16 @@ func call(s *Server, method, path, body string, headers ...string) *httptest.Res
 	return w
 }
 
-// signIn returns a Cookie header for the server at host.
+// signIn returns the query that admits a request to the server at host.
 func signIn(t testing.TB, s *Server, host string) string {
 	t.Helper()
 	code := s.access.newCode(time.Now().Add(time.Hour)) // so that it outlasts a stall of the machine
 	w := call(s, "POST", "/ui/api/login", `{"code":"`+code+`"}`, "Host", host)
 	require.Equal(t, http.StatusOK, w.Code)
-	cookie := w.Result().Cookies()[0]
-	require.True(t, cookie.HttpOnly)
-	require.Equal(t, http.SameSiteStrictMode, cookie.SameSite)
-	return cookie.Name + "=" + cookie.Value
+	require.Empty(t, w.Result().Cookies(), "a browser would send them to other ports")
+	var body struct{ Token string }
+	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &body))
+	return "?token=" + body.Token
 }
 
 func TestLoginCodeWorksOnceAndExpires(t *testing.T) {
@@ -67,26 +66,27 @@ func TestLoginCodeWorksOnceAndExpires(t *testing.T) {
 	assert.False(t, redeem(second, CodeLifetime+time.Second))
 }
 
-func TestDataNeedsTheCookieAndTheSameOrigin(t *testing.T) {
+func TestDataNeedsTheTokenAndTheSameOrigin(t *testing.T) {
 	s := New(Config{Write: true})
-	cookie := signIn(t, s, "127.0.0.1:4750")
+	token := signIn(t, s, "127.0.0.1:4750")
 	for _, route := range []string{"GET session", "GET stream", "GET sim", "POST actions"} {
 		method, name, _ := strings.Cut(route, " ")
 		for _, c := range []struct {
 			want    int
+			query   string
 			headers []string
 		}{
-			{http.StatusUnauthorized, nil},
-			{http.StatusUnauthorized, []string{"Cookie", "p2pnode-ui-4750=wrong"}},
-			{http.StatusForbidden, []string{"Cookie", cookie, "Origin", "http://127.0.0.1:4751"}},
-			{http.StatusForbidden, []string{"Cookie", cookie, "Origin", "null"}},
-			{http.StatusForbidden, []string{"Cookie", cookie, "Sec-Fetch-Site", "same-site"}},
-			{http.StatusMisdirectedRequest, []string{"Cookie", cookie, "Host", "other.example:4750"}},
+			{http.StatusUnauthorized, "", nil},
+			{http.StatusUnauthorized, "?token=wrong", nil},
+			{http.StatusForbidden, token, []string{"Origin", "http://127.0.0.1:4751"}},
+			{http.StatusForbidden, token, []string{"Origin", "null"}},
+			{http.StatusForbidden, token, []string{"Sec-Fetch-Site", "same-site"}},
+			{http.StatusMisdirectedRequest, token, []string{"Host", "other.example:4750"}},
 		} {
-			assert.Equal(t, c.want, call(s, method, "/ui/api/"+name, "{}", c.headers...).Code, "%s %v", route, c.headers)
+			assert.Equal(t, c.want, call(s, method, "/ui/api/"+name+c.query, "{}", c.headers...).Code, "%s %v", route, c.headers)
 		}
 	}
-	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/api/session", "", "Cookie", cookie, "Origin", origin, "Sec-Fetch-Site", "same-origin").Code)
+	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/api/session"+token, "", "Origin", origin, "Sec-Fetch-Site", "same-origin").Code)
 
 	page := call(s, "GET", "/ui/", "", "Sec-Fetch-Site", "cross-site")
 	assert.Equal(t, http.StatusOK, page.Code)
@@ -104,7 +104,7 @@ func TestActionsAreRefused(t *testing.T) {
 		{true, `{"value":"` + strings.Repeat("x", maxBody) + `"}`, "too large"},
 	} {
 		s := New(Config{Write: c.write})
-		w := call(s, "POST", "/ui/api/actions", c.body, "Cookie", signIn(t, s, "127.0.0.1:4750"))
+		w := call(s, "POST", "/ui/api/actions"+signIn(t, s, "127.0.0.1:4750"), c.body)
 		assert.GreaterOrEqual(t, w.Code, http.StatusBadRequest)
 		assert.Contains(t, w.Body.String(), c.want)
 	}
@@ -174,28 +174,29 @@ func TestTheNodeIsQueriedOnlyWhileAPageIsOpen(t *testing.T) {
 	s := New(Config{Client: client})
 	server := httptest.NewServer(s)
 	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/ui/api/stream", nil)
-	require.NoError(t, err)
-	r.Header.Set("Cookie", signIn(t, s, r.Host))
+	addr := server.Listener.Addr().String()
+	stream := "ws://" + addr + "/ui/api/stream" + signIn(t, s, addr)
 	require.Zero(t, requests.Load())
 
-	response, err := server.Client().Do(r)
+	conn, response, err := websocket.DefaultDialer.DialContext(t.Context(), stream, nil)
 	require.NoError(t, err)
 	defer response.Body.Close()
+	defer conn.Close()
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(2*time.Minute)))
 	seen := map[string]string{} // the last data of each event
-	for lines := bufio.NewScanner(response.Body); seen["view"] == "" || seen["skipped"] == ""; {
-		require.True(t, lines.Scan(), "the stream ended after %v", seen)
-		if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok && lines.Scan() {
-			seen[name] = strings.TrimPrefix(lines.Text(), "data: ")
+	for seen["view"] == "" || seen["skipped"] == "" {
+		var e struct {
+			Name string
+			Data json.RawMessage
 		}
+		require.NoError(t, conn.ReadJSON(&e), "the stream ended after %v", seen)
+		seen[e.Name] = string(e.Data)
 	}
 	var last change
 	require.NoError(t, json.Unmarshal([]byte(seen["change"]), &last))
 	assert.Equal(t, strings.Repeat("é", maxText)+"…", *last.Text)
 
-	response.Body.Close()
+	conn.Close()
 	// A stream gives up its place only after all of its goroutines have ended.
 	require.Eventually(t, func() bool { return len(s.streams) == 0 && active.Load() == 0 }, time.Minute, 10*time.Millisecond)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	maxJobs    = 6
+	fewJobs    = 6    // unless the page asks for all; no more have a team and a map
 	maxResults = 100  // of one job
 	maxSlots   = 256  // parts of a job's map
 	maxRecords = 1000 // of one job; a job with more has no map
@@ -30,16 +30,19 @@ type slot struct {
 	Worker string `json:"worker,omitempty"`
 }
 
-// readJobs returns the running jobs, and then the others, newest first.
-func readJobs(ctx context.Context, c *api.Client) []job {
+// readJobs returns up to limit jobs: the running ones, and then the others, newest first.
+func readJobs(ctx context.Context, c *api.Client, limit int) (jobs []job, total int) {
 	all, _ := c.Jobs(ctx)
 	var running, ended []job
 	for _, j := range slices.Backward(all) {
 		results := len(j.Found)
 		j.Found = j.Found[:min(results, maxResults)]
-		if j.Ended() {
+		switch {
+		case j.Ended():
 			ended = append(ended, job{Job: j, Results: results})
-		} else if len(running) < maxJobs {
+		case len(running) >= fewJobs:
+			running = append(running, job{Job: j, Results: results})
+		default:
 			detailed := job{Job: j, Results: results}
 			detailed.Team, _ = c.Workers(ctx, j.ID)
 			if e := j.Exec; e != nil && (e.Items > 0 || e.Retries > 0) { // the records are large, or do not show all done cells
@@ -50,7 +53,7 @@ func readJobs(ctx context.Context, c *api.Client) []job {
 			running = append(running, detailed)
 		}
 	}
-	return append(running, ended[:min(len(ended), maxJobs-len(running))]...)
+	return append(running, ended...)[:min(len(all), limit)], len(all)
 }
 
 // slotsOf returns the map of a job with the given number of cells. It ignores malformed records.

@@ -32,11 +32,14 @@ type entry struct {
 	Shared  bool       `json:"shared"` // false if each owner has its own value
 	Owner   string     `json:"owner"`
 	Version api.Uint64 `json:"version"`
+	ETag    string     `json:"etag"`
 	Text    *string    `json:"text"` // nil if the value is not text
 	Size    int        `json:"size"`
 	Written api.Time   `json:"written"`
 	Expires api.Time   `json:"expires"`
 	Deleted bool       `json:"deleted"`
+
+	ReplacedBy *entry `json:"replaced_by,omitempty"` // in the list of one owner: another's write that counts instead
 }
 
 func entryOf(v api.Value) entry {
@@ -46,7 +49,7 @@ func entryOf(v api.Value) entry {
 		}
 	}
 	return entry{
-		Key: v.Key, Shared: gossipstate.Shared("", v.Key), Owner: v.Owner, Version: v.Version,
+		Key: v.Key, Shared: gossipstate.Shared("", v.Key), Owner: v.Owner, Version: v.Version, ETag: v.ETag,
 		Text: v.Text, Size: v.Size, Written: v.Written, Expires: v.Expires, Deleted: v.Deleted,
 	}
 }
@@ -108,5 +111,26 @@ func listKeys(ctx context.Context, c *api.Client, q url.Values) (keyPage, error)
 			break
 		}
 	}
-	return keyPage{Items: rows[:min(len(rows), pageRows)], More: len(rows) > pageRows}, nil
+	page := keyPage{Items: rows[:min(len(rows), pageRows)], More: len(rows) > pageRows}
+	if filter.Owner == "" {
+		return page, nil
+	}
+	return page, markReplaced(ctx, c, page.Items)
+}
+
+// markReplaced finds the rows of one owner that are not the current write of their key.
+func markReplaced(ctx context.Context, c *api.Client, rows []entry) error {
+	for i, row := range rows {
+		if !row.Shared {
+			continue
+		}
+		first, err := c.ListFirst(ctx, api.ListOptions{Prefix: row.Key, Tombstones: true}, 1) // unlike Get, it returns a deletion too
+		if err != nil {
+			return err
+		}
+		if now := first.Items; len(now) > 0 && now[0].Key == row.Key && now[0].Owner != row.Owner {
+			rows[i].ReplacedBy = new(entryOf(now[0]))
+		}
+	}
+	return nil
 }

@@ -6,8 +6,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-const maxMiners = 16 // the page shows no more; a guess
-
 type miner struct {
 	api.MiningReport
 	Node    string   `json:"node"`
@@ -28,7 +26,7 @@ func readMiners(ctx context.Context, c *api.Client) (miners []miner) {
 				shown.State = "waiting"
 			}
 		}
-		if m.Report.Chain != "" && len(miners) < maxMiners {
+		if m.Report.Chain != "" {
 			miners = append(miners, shown)
 		}
 	}

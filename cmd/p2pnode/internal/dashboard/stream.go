@@ -4,11 +4,15 @@ package dashboard
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/gorilla/websocket"
+
+	"github.com/p2pnode/p2pnode/node/api"
 )
 
 // These values are guesses.
@@ -21,21 +25,26 @@ const (
 )
 
 type event struct {
-	name string
-	data any
+	Name string `json:"name"`
+	Data any    `json:"data"`
 }
 
 // feed collects the events for one page.
 type feed struct {
 	server *Server
+	node   string // the viewed node of a testnet
 	topic  string
+	whole  []string // the lists that the page shows in full: jobs, rings
 	events chan event
 	wrote  chan struct{} // signals that a key has changed; holds one element
 	tasks  sync.WaitGroup
 }
 
-// stream sends server-sent events until the page closes. Every poll sends complete data, so a page that reconnects needs no
+// stream sends events until the page closes. Every poll sends complete data, so a page that reconnects needs no
 // replay. To view another node or topic, the page opens a new stream.
+//
+// The stream is a WebSocket because a browser makes at most six HTTP connections to a host, for all of its tabs: with six streams of
+// server-sent events, every other request would wait. A page cannot read why a WebSocket was refused, so it asks with a plain request.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 	select {
 	case s.streams <- struct{}{}:
@@ -44,45 +53,57 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusTooManyRequests, failure{fmt.Sprintf("%d pages are open already.", maxStreams), "Close one of them."})
 		return
 	}
-	q := r.URL.Query()
-	c, release, err := s.client(q.Get("node"), q.Get("topic"))
-	if err != nil {
-		writeJSON(w, http.StatusNotFound, failureOf(err))
+	if !websocket.IsWebSocketUpgrade(r) {
+		writeJSON(w, http.StatusOK, struct{}{})
 		return
 	}
-	defer release()
-	f := &feed{server: s, topic: q.Get("topic"), events: make(chan event, 1024), wrote: make(chan struct{}, 1)}
+	conn, err := new(websocket.Upgrader).Upgrade(w, r, nil)
+	if err != nil {
+		return // Upgrade has responded
+	}
+	q := r.URL.Query()
+	f := &feed{
+		server: s, node: q.Get("node"), topic: q.Get("topic"), whole: strings.Split(q.Get("whole"), ","),
+		events: make(chan event, 1024), wrote: make(chan struct{}, 1),
+	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer f.tasks.Wait()
 	defer cancel()
-	f.tasks.Go(func() { f.pollView(ctx, c) })
-	f.tasks.Go(func() { f.watchMembers(ctx, c) })
+	context.AfterFunc(ctx, func() { conn.Close() })
+	f.tasks.Go(func() {
+		_, _, _ = conn.NextReader() // the page sends nothing, so this returns when it closes
+		cancel()
+	})
+	f.tasks.Go(func() { f.pollView(ctx) })
+	f.tasks.Go(func() { f.watchMembers(ctx) })
 	if s.cfg.Testnet != nil {
 		f.tasks.Go(func() { f.pollTestnet(ctx) })
 	} else {
-		f.tasks.Go(func() { f.watchState(ctx, c) })
-		f.tasks.Go(func() { f.askMembers(ctx, c) })
+		f.tasks.Go(func() { _ = f.withViewed(func(c *api.Client) { f.watchState(ctx, c) }) })
+		f.tasks.Go(func() { _ = f.withViewed(func(c *api.Client) { f.askMembers(ctx, c) }) })
 	}
-	f.writeTo(ctx, w)
+	f.writeTo(ctx, conn)
+}
+
+// withViewed calls use with a client of the viewed node. It fails only in a testnet, which may be down or lack that node.
+func (f *feed) withViewed(use func(*api.Client)) error {
+	c, release, err := f.server.client(f.node, f.topic)
+	if err != nil {
+		return err
+	}
+	defer release()
+	use(c)
+	return nil
 }
 
 // writeTo returns when ctx ends or a write fails.
-func (f *feed) writeTo(ctx context.Context, w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "text/event-stream")
-	rc := http.NewResponseController(w)
+func (f *feed) writeTo(ctx context.Context, conn *websocket.Conn) {
 	for {
-		if len(f.events) == 0 && rc.Flush() != nil {
-			return
-		}
 		select {
 		case <-ctx.Done():
 			return
 		case e := <-f.events:
-			data, err := json.Marshal(e.data)
-			if err != nil || rc.SetWriteDeadline(time.Now().Add(writeTimeout)) != nil {
-				return
-			}
-			if _, err := fmt.Fprintf(w, "event: %s\ndata: %s\n\n", e.name, data); err != nil {
+			if conn.SetWriteDeadline(time.Now().Add(writeTimeout)) != nil || conn.WriteJSON(e) != nil {
 				return
 			}
 		}

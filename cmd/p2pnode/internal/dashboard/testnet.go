@@ -3,6 +3,7 @@ package dashboard
 // This file polls all nodes of a testnet.
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -21,6 +22,8 @@ const (
 
 // network is the data of a testnet event.
 type network struct {
+	Name   string    `json:"name"`
+	Names  []string  `json:"names"` // of all nodes, also those that are still starting; empty if the testnet is down
 	Nodes  []process `json:"nodes"`
 	Faults faults    `json:"faults"`
 }
@@ -51,17 +54,21 @@ type link struct {
 
 // pollTestnet sends the events testnet and agreement on every poll, and watches the state of each node that it finds.
 func (f *feed) pollTestnet(ctx context.Context) {
-	clients := map[string]*api.Client{}
+	name, clients := cmp.Or(f.server.cfg.Testnet.Name, testnet.DefaultName), map[string]*api.Client{}
 	f.poll(ctx, func() {
 		began := time.Now()
 		nodes, err := testnet.List(*f.server.cfg.Testnet)
 		active, faultsErr := testnet.ActiveFaults(*f.server.cfg.Testnet)
 		if err != nil || faultsErr != nil {
-			f.send(ctx, "testnet", network{Nodes: []process{}}) // it was stopped
+			f.send(ctx, "testnet", network{Name: name, Names: []string{}, Nodes: []process{}}) // it was stopped
 			return
 		}
+		names := make([]string, len(nodes))
+		for i, n := range nodes {
+			names[i] = n.Name
+		}
 		nodes = slices.DeleteFunc(nodes, func(n testnet.Node) bool { return n.ID == "" }) // still starting for the first time
-		net := network{make([]process, len(nodes)), faults{active.Partition, active.Delay.Seconds() * 1000, active.Loss * 100}}
+		net := network{name, names, make([]process, len(nodes)), faults{active.Partition, active.Delay.Seconds() * 1000, active.Loss * 100}}
 		var probes errgroup.Group
 		probes.SetLimit(probesAtOnce)
 		for i, n := range nodes {
@@ -102,7 +109,7 @@ func (p *process) probe(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	peers, err := c.Peers(ctx)
+	peers, err := c.PeersWithoutPing(ctx)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,12 @@
 // Package node/api documents the fields that come from a node.
 
 interface Session { write: boolean, testnet: boolean, node: string }
-interface Failure { detail: string, hint?: string, conflict?: boolean }
-interface Question { title: string, subject: string, detail: string, verb: string, action: string, fields: Record<string, unknown> }
+interface Failure { detail: string, hint?: string, conflict?: boolean, current?: Version, unknown?: boolean }
+interface Question {
+  title: string, subject: string, detail: string, verb: string, action: string, fields: Record<string, unknown>
+  /** The value that the action would replace or delete. */
+  replaced?: Entry | Version
+}
 
 interface Member {
   id: string, name: string, self: boolean, status: string, phi: number, last_heard: string | null, generation: string, version: string,
@@ -24,7 +28,7 @@ interface Status {
 interface Job {
   id: string, name: string, kind: string, state: string, submitter: string, done: string, total: string, leased: string, duplicates: string,
   unconfirmed?: string, network_rate: number | null, eta_seconds: number | null, waiting?: Failure
-  results: number, found: { nonce: string, value?: string, worker: string }[] | null
+  results: number, found: { nonce: string, value?: string, hash?: string, worker: string }[] | null
   exec?: { program: string, error: string, error_by: string, items?: number, failed: number }
   range: { start: string, end: string }, slots?: { state?: string, worker?: string }[]
   team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
@@ -39,7 +43,7 @@ interface ServiceInstance {
 }
 interface Aggregate { name: string, count: number, estimated: boolean, sum: number | null, mean: number | null, min: number | null, max: number | null }
 interface Consensus { state: string, term: string, leader: string, voters: { id: string, role: string, status: string }[] }
-interface NamedLock { name: string, held: boolean, holder?: string, token?: string, waiters: number }
+interface NamedLock { name: string, held: boolean, holder?: string, token?: string, waiters: number, value?: string, text?: string }
 interface Netcheck {
   status: string, verdict: string, to_do: string, udp: string, tcp: string, addresses: { addr: string, verdict: string }[] | null
   router: { before: boolean, udp_mapping: string, forwards: boolean }, hole_punching: { tried: number, worked: number }
@@ -50,27 +54,29 @@ interface AccessList { open: boolean, held: boolean, role: string, rules: Access
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
   consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList, miners?: Miner[]
+  job_count: number, ring_count: number
   services?: { items: ServiceInstance[], total: number, healthy: number }
 }
 
 interface Entry {
-  key: string, owner: string, version: string, text: string | null, size: number, written: string | null, expires: string | null, deleted: boolean
-  shared: boolean, folder?: boolean
+  key: string, owner: string, version: string, etag?: string, text: string | null, size: number, written: string | null, expires: string | null, deleted: boolean
+  shared: boolean, folder?: boolean, replaced_by?: Entry
 }
+type OpenKey = Pick<Entry, 'key' | 'owner' | 'shared'>
 interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string }
 interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> { value: string | null, text?: string, content_type: string, author?: string, current: boolean }
 interface Versions { items?: Version[], cut?: boolean, cause?: string, error?: Failure }
-interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string }
+interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string, old?: Entry, winner?: Entry }
 interface Transition { id: string, name: string, from: string, to: string, accusers: string[] | null, reason: string, at: string }
 interface Agreement { began: number, at: number, groups: string[][], sample: boolean }
 
 interface Process { name: string, id: string, state: string, links: Link[] }
 interface Faults { partition: string[][] | null, delay_ms: number, loss_percent: number }
-interface Network { nodes: Process[], faults: Faults }
+interface Network { name: string, names: string[], nodes: Process[], faults: Faults }
 
 interface Milestone { seconds: number }
 interface SimResult {
-  to_50?: Milestone, to_99?: Milestone, to_100?: Milestone, messages_per_node: number, seeds: number
+  to_50?: Milestone, to_99?: Milestone, to_100?: Milestone, messages_per_node: number, seeds: number, percentile_seconds?: number[]
   curve: { seconds: number, mean: number, min: number, max: number }[]
 }
 

@@ -3,6 +3,7 @@ package dashboard
 // This file polls the node whose view the page shows.
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -12,7 +13,11 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-const maxRings, maxInstances = 8, 500 // the page shows no more; guesses
+// These values are guesses.
+const (
+	fewRings = 8   // unless the page asks for all
+	maxRows  = 500 // of jobs, rings or service instances; for more, the page names a command
+)
 
 // view is what one node knows. The parts after Peers are empty if the node does not use the feature.
 type view struct {
@@ -33,15 +38,20 @@ type view struct {
 	Consensus  *api.ConsensusStatus  `json:"consensus,omitempty"`
 	Locks      []api.Lock            `json:"locks,omitempty"`
 	Netcheck   *node.Netcheck        `json:"netcheck,omitempty"`
+
+	JobCount  int `json:"job_count"` // Jobs and Rings may hold only the first ones
+	RingCount int `json:"ring_count"`
 }
 
 // pollView sends the event view or unreachable on every poll.
-func (f *feed) pollView(ctx context.Context, c *api.Client) {
+func (f *feed) pollView(ctx context.Context) {
 	f.poll(ctx, func() {
 		limited, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
-		v, err := readView(limited, c)
-		if err != nil {
+		var v view
+		var unanswered error
+		missing := f.withViewed(func(c *api.Client) { v, unanswered = f.readView(limited, c) })
+		if err := cmp.Or(missing, unanswered); err != nil {
 			f.send(ctx, "unreachable", failureOf(err))
 			return
 		}
@@ -49,7 +59,15 @@ func (f *feed) pollView(ctx context.Context, c *api.Client) {
 	})
 }
 
-func readView(ctx context.Context, c *api.Client) (v view, err error) {
+// rows returns how many rows of a list to send: few, unless the page has asked for the whole list.
+func (f *feed) rows(list string, few int) int {
+	if slices.Contains(f.whole, list) {
+		return maxRows
+	}
+	return few
+}
+
+func (f *feed) readView(ctx context.Context, c *api.Client) (v view, err error) {
 	if v.Status, err = c.Status(ctx); err != nil {
 		return v, err
 	}
@@ -70,7 +88,8 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 	if list, err := c.Access(ctx); err == nil {
 		v.Access = &list
 	}
-	v.Jobs, v.Rings = readJobs(ctx, c), readRings(ctx, c)
+	v.Jobs, v.JobCount = readJobs(ctx, c, f.rows("jobs", fewJobs))
+	v.Rings, v.RingCount = readRings(ctx, c, f.rows("rings", fewRings))
 	if v.Ready {
 		v.Services = readServices(ctx, c)
 	}
@@ -92,18 +111,18 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 func readServices(ctx context.Context, c *api.Client) *api.ServiceInstances {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout/3)
 	defer cancel()
-	if list, _ := c.Services(ctx, api.ServiceFilter{Limit: maxInstances}); list.Total > 0 {
+	if list, _ := c.Services(ctx, api.ServiceFilter{Limit: maxRows}); list.Total > 0 {
 		return &list
 	}
 	return nil
 }
 
-func readRings(ctx context.Context, c *api.Client) (rings []api.RingStatus) {
+func readRings(ctx context.Context, c *api.Client, limit int) (rings []api.RingStatus, total int) {
 	all, _ := c.Rings(ctx)
-	for _, summary := range all[:min(len(all), maxRings)] {
+	for _, summary := range all[:min(len(all), limit)] {
 		if r, err := c.Ring(ctx, summary.Name, 1, false); err == nil {
 			rings = append(rings, r)
 		}
 	}
-	return rings
+	return rings, len(all)
 }

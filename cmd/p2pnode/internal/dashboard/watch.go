@@ -32,6 +32,9 @@ type change struct {
 	Kind  string  `json:"kind"` // put, del or lost
 	Cause string  `json:"cause"`
 	Why   string  `json:"why,omitempty"`
+
+	Old    *entry `json:"old,omitempty"`    // for put and del: what the write has replaced
+	Winner *entry `json:"winner,omitempty"` // for lost
 }
 
 // agreement divides the live nodes into groups that hold the same state of the topic. All of them were asked between Began and At.
@@ -71,11 +74,7 @@ func (f *feed) relayChanges(ctx context.Context, c *api.Client, id string) (floo
 		case e.Kind == api.EventSynced || ofJob(e.Value.Key): // a job's records would drown the other writes
 			continue
 		}
-		value := e.Value
-		if e.Kind == api.EventLost && e.Old != nil {
-			value = *e.Old
-		}
-		f.send(ctx, "change", change{entryOf(value), id, millis(now), e.Kind, e.Cause, e.Why})
+		f.send(ctx, "change", changeOf(e, id, now))
 		select {
 		case f.wrote <- struct{}{}:
 		default:
@@ -84,14 +83,29 @@ func (f *feed) relayChanges(ctx context.Context, c *api.Client, id string) (floo
 	return false
 }
 
+// changeOf describes an event of the node id. The subject of a lost conflict is the loser.
+func changeOf(e api.Event, id string, now time.Time) change {
+	c := change{entry: entryOf(e.Value), Node: id, At: millis(now), Kind: e.Kind, Cause: e.Cause, Why: e.Why}
+	switch {
+	case e.Old == nil:
+	case e.Kind == api.EventLost:
+		c.entry, c.Winner = entryOf(*e.Old), new(c.entry)
+	default:
+		c.Old = new(entryOf(*e.Old))
+	}
+	return c
+}
+
 // watchMembers sends a member event for each change of a member's status.
-func (f *feed) watchMembers(ctx context.Context, c *api.Client) {
+func (f *feed) watchMembers(ctx context.Context) {
 	for ctx.Err() == nil {
-		for t, err := range c.WatchMembers(ctx) {
-			if err == nil && t.ID != "" {
-				f.send(ctx, "member", t)
+		_ = f.withViewed(func(c *api.Client) { // pollView reports a failure
+			for t, err := range c.WatchMembers(ctx) {
+				if err == nil && t.ID != "" {
+					f.send(ctx, "member", t)
+				}
 			}
-		}
+		})
 		pause(ctx, rewatch, nil)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // ownOutput matches the start of what p2pnode prints with --json, and of a signed export. Both are easily mistaken for a file of keys.
@@ -22,7 +23,7 @@ func parseJSON(text []byte, c *collector) error {
 	text = standardize(text)
 	r := jsonReader{Decoder: json.NewDecoder(bytes.NewReader(text)), text: text, to: c}
 	if bad, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
-		return lineError(r.lineAt(max(0, int(bad.Offset)-1)), "not valid JSON: %v", bad)
+		return lineError(r.lineAt(max(0, int(bad.Offset)-1)), "not valid JSON: %s", input.JSONMistake(bad))
 	}
 	switch first, line := r.peek(); {
 	case c.file.Format == JSON && first == '{':

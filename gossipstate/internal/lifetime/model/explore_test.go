@@ -63,8 +63,8 @@ var openings = map[string][]string{
 	},
 	"behind an older delete": {"n1 sets k0", "n1 deletes k0", "n0 sets k0", "n2 fetches n0 from n0", "n2 deletes k0", "n2 drops n0"},
 	"a crash after a late write": {
-		"n2 sets k0", "n2 deletes k0", "n1 fetches n2 from n2", "snapshot", "n2 collects k0", "n1 fetches n2 from n2",
-		"n0 sets k0", "n1 fetches n0 from n0",
+		"n2 sets k0", "n2 deletes k0", "n1 fetches n2 from n2", "n0 sets k0", "n1 fetches n0 from n0", "snapshot",
+		"n2 collects k0", "n1 fetches n2 from n2",
 	},
 	"a late write is overwritten": {
 		"n1 sets k0", "n1 deletes k0", "n0 fetches n1 from n1", "n0 drops n1", "n0 collects k0", "n2 sets k0", "n0 fetches n2 from n2",
@@ -161,9 +161,24 @@ func (s *state) clientWrite(n, key uint8, deletes bool) bool {
 	}
 	stored := &s.nodes[n]
 	if n == restoredNode && s.left.crashes > 0 {
+		if s.needsBatch(key) && s.flaw != noBatchBeforeWrite {
+			s.snapshot()
+		}
 		stored = &s.disk
 	}
 	return (s.left.lateRule || s.nodes[ruleWriter].permits(n)) && s.put(n, key, deletes, s.past[n], stored)
+}
+
+// needsBatch reports whether restoredNode must store a batch before it writes key: it has received an entry under that
+// key since the last one. It may have shown that entry, and no longer hold it.
+func (s *state) needsBatch(key uint8) bool {
+	for w := id(1); w <= s.count; w++ {
+		shownSince := s.past[restoredNode].has(w) && !s.diskPast.has(w)
+		if shownSince && !s.disk.holds(key, w) && s.writes[w].key == key && s.writes[w].author != restoredNode {
+			return true
+		}
+	}
+	return s.lacksEntry(restoredNode, key, &s.disk)
 }
 
 // join adds the newcomer after the writes and drops that it is to miss.
@@ -426,7 +441,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 	for f, model := range map[flaw]string{
 		noRefusal: "adoption", noGaps: "a peer is no witness", noUndecided: "created again among three",
 		noExtra: "retirement with adoption", noDispute: "a late write is overwritten",
-		noStoredClock: "a crash after a late write", noLastWrites: "a crash between batches",
+		noStoredClock: "a crash after a late write", noBatchBeforeWrite: "a crash between batches",
 		noOutlasting: "behind an older delete", noDroppedClock: "restored behind a new key",
 		noMarks: "retirement and return", noFallback: "a write between two hidden",
 		noKeptTombstone: "a delete between two hidden",

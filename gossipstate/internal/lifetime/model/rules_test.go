@@ -97,7 +97,7 @@ const (
 	noDispute
 	noDroppedClock
 	noStoredClock
-	noLastWrites
+	noBatchBeforeWrite
 	noOutlasting
 	noMarks
 	noFallback
@@ -578,21 +578,20 @@ func (m *network) restore(self uint8, disk node) {
 	m.apply(n, self, own)
 }
 
-// crash starts a node from its last batch, and its own copy, which is always stored. The writes that its last writes
-// replace count as received, although the batch lacks them.
+// lacksEntry reports whether a node's last batch lacks an entry that another owner has under key.
+func (m *network) lacksEntry(self, key uint8, batch *node) bool {
+	for owner, c := range m.nodes[self].copies {
+		if e := c.entries[key]; owner != int(self) && e.write != 0 && e != batch.copies[owner].entries[key] {
+			return true
+		}
+	}
+	return false
+}
+
+// crash starts a node from its last batch, and its own copy, which is always stored.
 func (m *network) crash(self uint8, batch node) {
 	n := &m.nodes[self]
 	own := n.copies[self]
 	*n = batch
 	m.change(n, true, func() { n.copies[self] = own })
-	for key, e := range own.entries {
-		if e.withdrawn || m.flaw == noLastWrites {
-			continue
-		}
-		for w := id(1); w < original(e.write); w++ {
-			if int(m.writes[w].key) == key && m.writes[w].clock < m.writes[e.write].clock {
-				n.extra.add(w)
-			}
-		}
-	}
 }

@@ -216,3 +216,18 @@ func BenchmarkTenThousandMembers(b *testing.B) {
 		}
 	})
 }
+
+func TestAnEdgeIsAvoidedIfEitherEndSaysSoWhicheverListArrivesLast(t *testing.T) {
+	for avoider := range 2 {
+		ls := make(lists, 2)
+		ls.connect(0, 1, 20*ms)
+		ls[avoider].Peers[0].Avoid = true
+		path, _ := ls.graph().View(idOf(0), everyMember).RoundTrip(idOf(1))
+		require.Greater(t, path, avoidCost.duration())
+	}
+}
+
+func TestPeersOnOneSiteAreEquallyNear(t *testing.T) {
+	require.Zero(t, Round(Near-time.Microsecond))
+	require.Equal(t, Near, Round(Near))
+}

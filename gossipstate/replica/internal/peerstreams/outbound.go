@@ -92,14 +92,28 @@ func (out *outbound) startWriter(c network.Conn, s network.Stream) {
 	out.writers[c] = w
 	out.notify()
 	go func() {
-		w.run(ctx, s)
+		deaf := w.run(ctx, s)
 		out.peer.change(func() {
-			if out.writers[c] == w {
+			if deaf = deaf && out.writers[c] == w; out.writers[c] == w {
 				out.refusing[c] = true
 				out.stopWriter(c)
 			}
 		})
+		if deaf {
+			out.disconnectIfEnded()
+		}
 	}()
+}
+
+// disconnectIfEnded closes all connections of a listener to which nothing can be written any more, so that its redial cures it.
+func (out *outbound) disconnectIfEnded() {
+	select {
+	case <-out.ended:
+		if h := out.peer.host; h.mayDisconnect(out.peer.id) {
+			_ = h.Network().ClosePeer(out.peer.id) // the connections are unusable even on error
+		}
+	default: // another connection serves it
+	}
 }
 
 func (out *outbound) stopWriter(c network.Conn) {
@@ -179,7 +193,7 @@ func (out *outbound) Read([]byte) (int, error) {
 	return 0, network.ErrReset
 }
 
-// SetWriteDeadline does nothing, because each writer has its own.
+// SetWriteDeadline does nothing: see write.
 func (out *outbound) SetWriteDeadline(time.Time) error { return nil }
 
 func (out *outbound) Close() error { return out.Reset() }

@@ -23,16 +23,18 @@ type Opener func(context.Context, network.Conn, protocol.ID) (network.Stream, er
 // Host wraps the host that is given to pubsub. It is safe for concurrent use.
 type Host struct {
 	host.Host
-	open      Opener
-	requested chan struct{} // holds a token after requestOutbound
+	open          Opener
+	mayDisconnect func(peer.ID) bool
+	requested     chan struct{} // holds a token after requestOutbound
 
 	mu    sync.Mutex // also guards all that the peers hold; never held across I/O
 	peers map[peer.ID]*remote
 }
 
-// New returns a Host that uses h, and open for all streams to a peer after the first.
-func New(h host.Host, open Opener) *Host {
-	wrapped := &Host{Host: h, open: open, requested: make(chan struct{}, 1), peers: map[peer.ID]*remote{}}
+// New returns a Host that uses h, and open for all streams to a peer after the first. mayDisconnect reports whether a peer
+// that can no longer be written to may lose its connections.
+func New(h host.Host, open Opener, mayDisconnect func(peer.ID) bool) *Host {
+	wrapped := &Host{Host: h, open: open, mayDisconnect: mayDisconnect, requested: make(chan struct{}, 1), peers: map[peer.ID]*remote{}}
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: wrapped.connected, DisconnectedF: wrapped.disconnected})
 	return wrapped
 }

@@ -55,12 +55,7 @@ func FuzzRPCSplitter(f *testing.F) {
 }
 
 func TestNoSentRPCExceedsTheLimit(t *testing.T) {
-	sub, half, oversized := rpcField(subscriptionField, 10), rpcField(2, MaxSent/2), rpcField(2, maxSentMessage)
+	sub, half, oversized := rpcField(subscriptionField, 10), rpcField(messageField, MaxSent/2), rpcField(messageField, MaxSent)
 	require.Equal(t, [][]byte{rpcOf(sub, half)}, frameForSending(slices.Concat(sub, half)))
 	require.Equal(t, [][]byte{rpcOf(sub), rpcOf(half), rpcOf(half)}, frameForSending(slices.Concat(sub, half, oversized, half)))
-}
-
-func TestOnlyAMessageOfAnOlderReleaseMayExceedTheSizeOfABatch(t *testing.T) {
-	message, control := rpcField(messageField, 61_000), rpcField(controlField, MaxSent)
-	require.Equal(t, [][]byte{rpcOf(message)}, frameForSending(slices.Concat(message, control)))
 }

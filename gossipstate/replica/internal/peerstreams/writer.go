@@ -4,14 +4,19 @@ package peerstreams
 
 import (
 	"context"
+	"errors"
+	"net"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/multiformats/go-multistream"
 )
 
 const (
-	openTimeout  = 10 * time.Second // as libp2p allows any stream
-	writeTimeout = 30 * time.Second // of one RPC, as in pubsub
+	openTimeout = 10 * time.Second // as libp2p allows any stream
+	// maxStreams is how many streams a connection gets. rust-libp2p ignores the fifth, and all later ones.
+	maxStreams = 4
 
 	// The delay before a stream is replaced doubles while streams end at once. Guesses.
 	reopenMin, reopenMax = 100 * time.Millisecond, 10 * time.Second
@@ -52,25 +57,30 @@ func (w *writer) offer(rpc []byte) {
 }
 
 // run writes to s, or to a new stream if that is nil, and replaces each stream that ends. It returns when ctx ends or no
-// stream can be opened.
-func (w *writer) run(ctx context.Context, s network.Stream) {
-	for delay := time.Duration(0); ; s = nil {
+// stream can be opened, and reports whether the peer's pubsub has then become unreachable on a connection that is still open.
+func (w *writer) run(ctx context.Context, s network.Stream) (deaf bool) {
+	for delay, streams := time.Duration(0), 1; ; s, streams = nil, streams+1 {
+		if streams > maxStreams && w.out.peer.host.mayDisconnect(w.conn.RemotePeer()) {
+			return true
+		}
 		var err error
 		if s == nil {
 			if s, err = w.open(ctx); err != nil {
-				return
+				hasNoPubsub := errors.Is(err, multistream.ErrNotSupported[protocol.ID]{})
+				hasEnded := w.conn.IsClosed() || errors.Is(err, net.ErrClosed) // QUIC fails the streams of a connection first
+				return !hasNoPubsub && !hasEnded && ctx.Err() == nil
 			}
 		}
 		opened := time.Now()
 		if w.serve(ctx, s); w.conn.IsClosed() {
-			return
+			return false
 		}
 		if time.Since(opened) > delay+time.Second {
 			delay = 0
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return false
 		case <-time.After(delay):
 			delay = min(max(2*delay, reopenMin), reopenMax)
 		}
@@ -115,12 +125,13 @@ func (w *writer) subscriptions() []byte {
 	return w.out.topics.announcement()
 }
 
-// write reports whether s is still usable.
+// write reports whether s is still usable. It waits for a peer that has stalled, which a new stream would not help, while pubsub
+// drops what exceeds its queue. The transport ends the connection of a peer that is gone.
 func write(s network.Stream, rpc []byte) bool {
 	if len(rpc) == 0 {
 		return true
 	}
-	_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
+	_ = s.SetWriteDeadline(time.Time{}) // a broken stream fails the write too
 	_, err := s.Write(rpc)
 	return err == nil
 }

@@ -23,7 +23,7 @@ type Greeting struct {
 	Limit  string   `json:"limit,omitempty"`  // with StatusFull: LimitReaders or LimitSubnet, if a limit is the reason
 }
 
-// The values of Greeting.Limit. Releases before 0.7 send none.
+// The values of Greeting.Limit. Without one, the member lacks the topic.
 const (
 	LimitReaders = "readers" // the member serves as many readers as it is configured to
 	LimitSubnet  = "subnet"  // it serves as many as it allows from the reader's subnet

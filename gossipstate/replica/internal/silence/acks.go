@@ -5,6 +5,7 @@ package silence
 import (
 	"encoding/binary"
 	"net/netip"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/multiformats/go-multiaddr"
@@ -23,6 +24,15 @@ type acks struct {
 	received uint64 // grows with each answer
 	sent     uint64 // QUIC only: packets
 	pending  bool   // TCP only: data is unacknowledged or unsent
+	isTCP    bool
+	heard    uint64        // TCP only: bytes of data from the peer, which a proxy does not make up
+	timeout  time.Duration // within which the transport expects an answer
+}
+
+// answerTimeout is twice the probe timeout of RFC 9002, section 6.2.1, so that one lost packet is no silence.
+func answerTimeout(rtt, deviation time.Duration) time.Duration {
+	const maxAckDelay = 25 * time.Millisecond
+	return 2 * (rtt + 4*deviation + maxAckDelay)
 }
 
 // progress follows the acks of a connection from one check to the next.
@@ -56,7 +66,8 @@ func (r *ackReader) read(c network.Conn) acks {
 	}
 	if q := (*quic.Conn)(nil); c.As(&q) {
 		stats := q.ConnectionStats()
-		return acks{known: true, received: stats.PacketsReceived, sent: stats.PacketsSent}
+		return acks{known: true, received: stats.PacketsReceived, sent: stats.PacketsSent,
+			timeout: answerTimeout(stats.SmoothedRTT, stats.MeanDeviation)}
 	}
 	local, isTCP := tcpEnd(c.LocalMultiaddr())
 	remote, _ := tcpEnd(c.RemoteMultiaddr())

@@ -18,6 +18,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 )
 
 const (
@@ -38,8 +39,9 @@ var ownProtocols = []string{"/p2pnode/", "/meshsub/", "/floodsub/", "/ipfs/id/",
 
 type attempt struct {
 	*Monitor
-	conn network.Conn
-	acks acks // when the attempt began
+	conn   network.Conn
+	acks   acks // when the attempt began
+	byPing bool // the peer was missed; otherwise the connection gets no acknowledgements
 }
 
 // run closes the connection and dials its peer again, if the peer answers only elsewhere.
@@ -48,38 +50,50 @@ func (a attempt) run(running context.Context) {
 	defer pinging.Wait()
 	ctx, answered := context.WithCancel(running)
 	defer answered()
-	if a.acks.known {
-		a.cfg.Silent(a.conn)
-	} else {
+	headStart := a.acks.timeout // the packets may only just have left
+	if a.byPing {
+		headStart += pingHeadStart
 		pinging.Go(func() {
 			if answersPing(ctx, a.conn) {
 				answered()
 			}
 		})
-		wait.Sleep(ctx, pingHeadStart)
+	}
+	if !wait.Sleep(ctx, headStart) || a.isAnswered() {
+		return
 	}
 	began := time.Now()
 	addr, reached := a.reachElsewhere(ctx)
-	if !reached || a.hasAcks() {
+	if !reached || a.isAnswered() {
 		return
 	}
-	if !wait.Sleep(ctx, max(a.grace(), 2*time.Since(began))) || a.hasAcks() {
+	if !wait.Sleep(ctx, max(a.grace(), 2*time.Since(began))) || a.isAnswered() {
 		return
 	}
 	a.cfg.Log.Info("replacing a connection that gets no answers", "peer", a.conn.RemotePeer(), "address", a.conn.RemoteMultiaddr())
+	if a.cfg.Silent != nil {
+		a.cfg.Silent(a.conn)
+	}
+	info := peer.AddrInfo{ID: a.conn.RemotePeer(), Addrs: append(a.otherTransport(), addr)}
 	_ = a.conn.Close() // it is unusable even on error
 	if addr == nil {
 		return
 	}
-	info := peer.AddrInfo{ID: a.conn.RemotePeer(), Addrs: []multiaddr.Multiaddr{addr}}
 	if err := bootstrap.Dial(network.WithAllowLimitedConn(running, "silence"), a.cfg.Prober.Host, info); err != nil {
 		a.cfg.Log.Debug("cannot replace a silent connection", "error", err)
 	}
 }
 
-// hasAcks reports whether the connection has got an acknowledgement since the attempt began, or has ended.
-func (a attempt) hasAcks() bool {
-	return a.conn.IsClosed() || a.reader.read(a.conn).received != a.acks.received
+// isAnswered reports whether the transport has shown an answer since the attempt began, or the connection has ended.
+func (a attempt) isAnswered() bool {
+	if a.conn.IsClosed() {
+		return true
+	}
+	now := a.reader.read(a.conn)
+	if a.byPing {
+		return now.heard != a.acks.heard // over TCP, the ping may wait behind a large transfer
+	}
+	return now.received != a.acks.received
 }
 
 func (a attempt) grace() time.Duration {
@@ -87,7 +101,8 @@ func (a attempt) grace() time.Duration {
 		id := string(s.Protocol())
 		return id != "" && !slices.ContainsFunc(ownProtocols, func(prefix string) bool { return strings.HasPrefix(id, prefix) })
 	}
-	if !a.acks.known || slices.ContainsFunc(a.conn.GetStreams(), isApplications) {
+	restsOnPingAlone := a.byPing && !a.acks.isTCP
+	if restsOnPingAlone || slices.ContainsFunc(a.conn.GetStreams(), isApplications) {
 		return longGrace
 	}
 	return grace
@@ -129,11 +144,30 @@ func (a attempt) addresses() []multiaddr.Multiaddr {
 	if !dialled && !a.cfg.IsNode(p) {
 		return nil
 	}
-	all := a.cfg.Prober.Dialable(p, nil)
+	all := append(a.cfg.Prober.Dialable(p, nil), a.otherTransport()...)
 	if dialled || slices.ContainsFunc(all, silent.Equal) {
 		all = append(slices.DeleteFunc(all, silent.Equal), silent)
 	}
 	return slices.DeleteFunc(all, func(addr multiaddr.Multiaddr) bool { return !a.cfg.Prober.Host.Network().CanDial(p, addr) })
+}
+
+// otherTransport guesses the address of the peer's other transport, if the connection has failed before identify could name it. By
+// default, TCP and QUIC have the same port.
+func (a attempt) otherTransport() []multiaddr.Multiaddr {
+	silent := a.conn.RemoteMultiaddr()
+	isIdentified := len(a.cfg.Prober.Host.Peerstore().Addrs(a.conn.RemotePeer())) > 1
+	if isIdentified || a.conn.Stat().Direction != network.DirOutbound || probe.IsRelayed(silent) || len(silent) < 2 {
+		return nil
+	}
+	other := "/tcp/" + silent[1].Value()
+	if probe.IsTCP(silent) {
+		other = "/udp/" + silent[1].Value() + "/quic-v1"
+	}
+	addr, err := multiaddr.NewMultiaddr(silent[0].String() + other)
+	if err != nil {
+		return nil
+	}
+	return []multiaddr.Multiaddr{addr}
 }
 
 // answersPing reports whether the peer reacts to a ping on c. A refusal is an answer too.

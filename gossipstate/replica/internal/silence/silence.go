@@ -4,8 +4,9 @@
 // A connection is closed only on two pieces of evidence together: it has brought no answer, and meanwhile the same peer has answered
 // on another connection. The cause does not matter, and neither a slow link nor a peer that has stopped meets both conditions.
 //
-// An answer is an acknowledgement of the transport, so a large transfer or a busy peer does not look silent. Where the transport
-// shows none, as through a relay, the caller names the peers that it misses, and the answer is that to a ping.
+// Two tests run independently. In the fast one, an answer is an acknowledgement of the transport, so a large transfer or a busy peer
+// does not look silent. But a relay shows none, a proxy sends them for a peer that it has lost, and small packets may pass where
+// large ones do not. So the caller also names the peers that it misses, and then the answer is that to a ping.
 package silence
 
 import (
@@ -28,7 +29,7 @@ import (
 const (
 	// A peer that answers nowhere is tried again after a delay that doubles between these bounds.
 	retryMin, retryMax = time.Second, 4 * time.Second
-	// These bound the attempts for all peers together. The burst covers a path that all connections share.
+	// These bound the attempts of each test, for all peers together. The burst covers a path that all connections share.
 	attemptRate, attemptBurst = 2, 32
 	maxMissed                 = 64 // peers that wait for the next check
 )
@@ -40,7 +41,7 @@ type Config struct {
 	Conns func() []network.Conn
 	// IsNode reports whether p may be dialled although it has opened the connection.
 	IsNode func(p peer.ID) bool
-	// Silent is called with a connection that has stopped getting acknowledgements, before each attempt to replace it.
+	// Silent is called with a connection before it is replaced. It may be nil.
 	Silent func(network.Conn)
 	Log    *slog.Logger
 }
@@ -50,29 +51,36 @@ type Monitor struct {
 	cfg    Config
 	due    chan struct{}
 	missed chan peer.ID
-	ended  chan *watched // after each attempt
+	ended  chan *test // after each attempt
 	reader ackReader
 
 	// Only Run uses these.
-	conns    map[network.Conn]*watched
-	attempts *rate.Limiter
+	conns                     map[network.Conn]*watched
+	ackAttempts, pingAttempts *rate.Limiter
 }
 
 // watched is the state of one connection.
 type watched struct {
-	conn network.Conn
 	progress
+	silent         bool // at the latest check
+	byAcks, byPing test
+}
 
-	trying  bool // an attempt is running
-	tried   time.Time
-	backoff time.Duration
+// test is the state of one of the two tests of a connection.
+type test struct {
+	conn     network.Conn
+	attempts *rate.Limiter
+	trying   bool // an attempt is running
+	tried    time.Time
+	backoff  time.Duration
 }
 
 // New returns a Monitor, which does nothing before Run.
 func New(cfg Config) *Monitor {
 	return &Monitor{
-		cfg: cfg, due: make(chan struct{}, 1), missed: make(chan peer.ID, maxMissed), ended: make(chan *watched),
-		conns: map[network.Conn]*watched{}, attempts: rate.NewLimiter(attemptRate, attemptBurst),
+		cfg: cfg, due: make(chan struct{}, 1), missed: make(chan peer.ID, maxMissed), ended: make(chan *test),
+		conns:       map[network.Conn]*watched{},
+		ackAttempts: rate.NewLimiter(attemptRate, attemptBurst), pingAttempts: rate.NewLimiter(attemptRate, attemptBurst),
 	}
 }
 
@@ -93,31 +101,36 @@ func (m *Monitor) Run(ctx context.Context) {
 	defer m.reader.close()
 	var running sync.WaitGroup
 	defer running.Wait()
+	try := func(t *test, byPing bool) {
+		if !m.mayTry(t) {
+			return
+		}
+		t.trying = true
+		a := attempt{Monitor: m, conn: t.conn, acks: m.reader.read(t.conn), byPing: byPing}
+		running.Go(func() {
+			a.run(ctx)
+			select {
+			case m.ended <- t:
+			case <-ctx.Done():
+			}
+		})
+	}
 	for {
-		var silent []*watched
 		select {
 		case <-ctx.Done():
 			return
-		case w := <-m.ended:
-			w.trying, w.tried, w.backoff = false, time.Now(), min(max(2*w.backoff, retryMin), retryMax)
+		case t := <-m.ended:
+			t.trying, t.tried, t.backoff = false, time.Now(), min(max(2*t.backoff, retryMin), retryMax)
 		case <-m.due:
-			silent = m.sample()
-		case p := <-m.missed:
-			silent = m.unobserved(p)
-		}
-		for _, w := range silent {
-			if !m.mayTry(w) {
-				continue
+			for _, w := range m.sample() {
+				try(&w.byAcks, false)
 			}
-			w.trying = true
-			a := attempt{Monitor: m, conn: w.conn, acks: w.acks}
-			running.Go(func() {
-				a.run(ctx)
-				select {
-				case m.ended <- w:
-				case <-ctx.Done():
+		case p := <-m.missed:
+			for _, c := range m.cfg.Prober.Host.Network().ConnsToPeer(p) {
+				if w := m.conns[c]; w != nil && !w.silent {
+					try(&w.byPing, true)
 				}
-			})
+			}
 		}
 	}
 }
@@ -131,38 +144,28 @@ func (m *Monitor) sample() (silent []*watched) {
 		}
 		w := m.conns[c]
 		if w == nil {
-			w = &watched{conn: c}
+			w = &watched{byAcks: test{conn: c, attempts: m.ackAttempts}, byPing: test{conn: c, attempts: m.pingAttempts}}
 			m.conns[c] = w
 		}
-		if w.isSilent(m.reader.read(c)) {
+		if w.silent = w.isSilent(m.reader.read(c)); w.silent {
 			silent = append(silent, w)
-		} else if w.acks.known {
-			w.backoff = 0
+		} else {
+			w.byAcks.backoff = 0
 		}
 	}
 	return silent
 }
 
-// unobserved returns the connections to p whose transport shows no acknowledgements.
-func (m *Monitor) unobserved(p peer.ID) (all []*watched) {
-	for _, c := range m.cfg.Prober.Host.Network().ConnsToPeer(p) {
-		if w := m.conns[c]; w != nil && !w.acks.known {
-			all = append(all, w)
-		}
-	}
-	return all
-}
-
-func (m *Monitor) mayTry(w *watched) bool {
-	if w.trying {
+func (m *Monitor) mayTry(t *test) bool {
+	if t.trying {
 		return false
 	}
-	isNew := func(c network.Conn) bool { return c.Stat().Opened.After(w.tried) }
-	conns := m.cfg.Prober.Host.Network().ConnsToPeer(w.conn.RemotePeer())
-	if time.Since(w.tried) < w.backoff && !slices.ContainsFunc(conns, isNew) {
+	isNew := func(c network.Conn) bool { return c.Stat().Opened.After(t.tried) }
+	conns := m.cfg.Prober.Host.Network().ConnsToPeer(t.conn.RemotePeer())
+	if time.Since(t.tried) < t.backoff && !slices.ContainsFunc(conns, isNew) {
 		return false
 	}
-	return m.attempts.Allow()
+	return t.attempts.Allow()
 }
 
 // staysOnMachine reports whether c has the same IP address at both ends, and so has no path that could fail.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/marcopolo/simnet"
 	"github.com/multiformats/go-multiaddr"
+	"github.com/multiformats/go-multistream"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
@@ -28,6 +30,7 @@ import (
 
 const (
 	firstIP, secondIP = "1.0.0.1", "1.0.1.1" // of the server
+	clientIP          = "1.0.2.1"
 	ownID, foreignID  = "/p2pnode/test/beat/1.0.0", "/chat/1.0.0"
 )
 
@@ -38,7 +41,10 @@ type lab struct {
 	lost           sync.Map // the IP addresses whose packets are lost
 	server, client host.Host
 	monitor        *Monitor
-	attempts       atomic.Int32
+	failed         atomic.Value // the latest address that was reported, as a string
+	handshakes     atomic.Int32 // packets with which the client has begun one
+	delay          atomic.Int64 // of each packet, beyond 20 ms
+	largest        atomic.Int32 // if it is not 0, larger packets are lost
 }
 
 func inLab(t *testing.T, bitsPerSecond int, test func(*lab)) {
@@ -46,21 +52,28 @@ func inLab(t *testing.T, bitsPerSecond int, test func(*lab)) {
 		l := &lab{t: t}
 		l.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
 			from, to := quicnet.Ends(p)
+			data := reflect.ValueOf(p).Elem().FieldByName("buf").Bytes() // simnet has no accessor
+			if isInitial := data[0]&0xb0 == 0x80; isInitial && from.String() == clientIP {
+				l.handshakes.Add(1)
+			}
+			if largest := int(l.largest.Load()); largest > 0 && len(data) > largest && to.String() == firstIP {
+				return quicnet.Lost
+			}
 			_, lostFrom := l.lost.Load(from.String())
 			if _, lostTo := l.lost.Load(to.String()); lostFrom || lostTo {
 				return quicnet.Lost
 			}
-			return 20 * time.Millisecond
+			return 20*time.Millisecond + time.Duration(l.delay.Load())
 		})
 		l.server = l.host(firstIP, 0, libp2p.ListenAddrStrings("/ip4/"+secondIP+"/udp/8000/quic-v1"))
-		l.client = l.host("1.0.2.1", bitsPerSecond)
+		l.client = l.host(clientIP, bitsPerSecond)
 		for _, id := range []protocol.ID{ownID, foreignID} {
 			l.server.SetStreamHandler(id, func(s network.Stream) { _, _ = io.Copy(io.Discard, s) })
 		}
 		l.monitor = New(Config{
 			Prober: &probe.Prober{Host: l.client, Rule: &addrrank.Rule{Host: l.client, Trusted: true}},
 			Conns:  l.client.Network().Conns, IsNode: func(peer.ID) bool { return true },
-			Silent: func(network.Conn) { l.attempts.Add(1) }, Log: slog.New(slog.DiscardHandler),
+			Silent: func(c network.Conn) { l.failed.Store(c.RemoteMultiaddr().String()) }, Log: slog.New(slog.DiscardHandler),
 		})
 		go l.monitor.Run(t.Context())
 		go every(t.Context(), time.Second, l.monitor.Check)
@@ -94,6 +107,7 @@ func (l *lab) talk(addr string, id protocol.ID, size int) network.Conn {
 	require.NoError(l.t, err)
 	go every(ctx, 700*time.Millisecond, func() { _, _ = s.Write(make([]byte, size)) })
 	time.Sleep(3 * time.Second)
+	l.handshakes.Store(0)
 	return s.Conn()
 }
 
@@ -111,6 +125,53 @@ func TestConnectionMovesToTheAddressThatStillWorks(t *testing.T) {
 		l.lost.Store(firstIP, true)
 		time.Sleep(5 * time.Second)
 		l.requireMovedTo(secondIP)
+		require.Equal(l.t, quicAt(firstIP), l.failed.Load())
+	})
+}
+
+func TestMissedPeerDoesNotDelayTheFasterTest(t *testing.T) {
+	inLab(t, 0, func(l *lab) {
+		l.talk(quicAt(firstIP), ownID, 10)
+		l.lost.Store(firstIP, true)
+		l.monitor.Missed(l.server.ID())
+		time.Sleep(5 * time.Second)
+		l.requireMovedTo(secondIP)
+	})
+}
+
+func TestConnectionThatPassesOnlyAcknowledgementsIsReplacedAfterAMiss(t *testing.T) {
+	inLab(t, 0, func(l *lab) {
+		conn := l.talk(quicAt(firstIP), ownID, 5000)
+		back, err := l.server.Network().ConnsToPeer(l.client.ID())[0].NewStream(l.t.Context())
+		require.NoError(l.t, err)
+		l.client.SetStreamHandler(ownID, func(s network.Stream) { _, _ = io.Copy(io.Discard, s) })
+		require.NoError(l.t, multistream.SelectProtoOrFail(ownID, back))
+		go every(l.t.Context(), 300*time.Millisecond, func() { _, _ = back.Write([]byte{0}) })
+		l.largest.Store(600)
+		time.Sleep(10 * time.Second)
+		require.False(l.t, conn.IsClosed(), "packets still arrive")
+
+		l.monitor.Missed(l.server.ID())
+		time.Sleep(14 * time.Second)
+		l.requireMovedTo(secondIP)
+	})
+}
+
+func TestDistantConnectionCausesNoHandshake(t *testing.T) {
+	inLab(t, 0, func(l *lab) {
+		l.delay.Store(int64(700 * time.Millisecond))
+		s, err := l.talk(quicAt(firstIP), ownID, 0).NewStream(l.t.Context())
+		require.NoError(l.t, err)
+		require.NoError(l.t, multistream.SelectProtoOrFail(ownID, s))
+		time.Sleep(10 * time.Second)
+		l.handshakes.Store(0)
+		for range 30 {
+			_, err = s.Write(make([]byte, 5000))
+			require.NoError(l.t, err)
+			l.monitor.Missed(l.server.ID())
+			time.Sleep(4100 * time.Millisecond)
+		}
+		require.Zero(l.t, l.handshakes.Load())
 	})
 }
 
@@ -130,13 +191,14 @@ func TestConnectionWithAStreamOfTheApplicationGetsLongerToRecover(t *testing.T) 
 }
 
 func TestPeerThatAnswersNowhereKeepsItsConnectionAndIsSeldomDialled(t *testing.T) {
+	const packetsPerAttempt = 2 * 10 // two addresses, and the retransmissions of 5 s
 	inLab(t, 0, func(l *lab) {
 		conn := l.talk(quicAt(firstIP), ownID, 10)
 		l.lost.Store(firstIP, true)
 		l.lost.Store(secondIP, true)
 		time.Sleep(25 * time.Second)
 		require.False(l.t, conn.IsClosed())
-		require.InDelta(l.t, 3, l.attempts.Load(), 1)
+		require.InDelta(l.t, 3*packetsPerAttempt, l.handshakes.Load(), packetsPerAttempt)
 	})
 }
 
@@ -147,7 +209,7 @@ func TestSaturatedSlowLinkAndIdleConnectionCauseNoAttempt(t *testing.T) {
 				conn := l.talk(quicAt(firstIP), ownID, size)
 				time.Sleep(3 * time.Minute)
 				require.False(l.t, conn.IsClosed())
-				require.Zero(l.t, l.attempts.Load())
+				require.Zero(l.t, l.handshakes.Load())
 			})
 		})
 	}

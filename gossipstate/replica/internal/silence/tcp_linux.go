@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"sync"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -111,5 +112,9 @@ func acksOf(encoded []byte) acks {
 		return acks{}
 	}
 	// Data stays unsent if the machine has lost its route, or if one of its virtual links drops the packets.
-	return acks{known: true, received: info.Bytes_acked, pending: info.Unacked > 0 || info.Notsent_bytes > 0}
+	return acks{
+		known: true, isTCP: true, received: info.Bytes_acked, heard: info.Bytes_received,
+		pending: info.Unacked > 0 || info.Notsent_bytes > 0,
+		timeout: answerTimeout(time.Duration(info.Rtt)*time.Microsecond, time.Duration(info.Rttvar)*time.Microsecond),
+	}
 }

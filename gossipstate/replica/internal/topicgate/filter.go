@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pb "github.com/libp2p/go-libp2p-pubsub/pb"
@@ -38,7 +39,7 @@ type filter struct {
 
 // excludes reports whether the peer may at most read a topic.
 func (f *filter) excludes(topic string) bool {
-	return strings.HasPrefix(topic, f.gate.prefix) && !f.gate.policy.TakesPart(f.peer, topic)
+	return strings.HasPrefix(topic, f.gate.prefix) && !f.gate.policy.TakesPart(f.stream.Conn(), topic)
 }
 
 func (f *filter) hides(topic string) bool {
@@ -51,7 +52,11 @@ func (f *filter) drops(m *pb.Message) bool {
 	if !f.excludes(m.GetTopic()) {
 		return false
 	}
-	return f.inbound || f.hides(m.GetTopic()) || !f.gate.policy.Forwards(m.GetData())
+	if f.inbound || f.hides(m.GetTopic()) || !f.gate.policy.Forwards(m.GetData()) {
+		return true
+	}
+	f.gate.earn(f, len(m.GetData()))
+	return false
 }
 
 func (f *filter) noteSubscription(topic string) {
@@ -123,6 +128,9 @@ func (f *filter) refresh() {
 			f.announced[topic] = allowed
 			rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: &allowed})
 		}
+	}
+	if len(rpc.Subscriptions) > 0 && !f.inbound {
+		_ = f.stream.SetWriteDeadline(time.Now().Add(writeTimeout)) // that of pubsub's last write may have passed
 	}
 	if f.send(&rpc) != nil {
 		_ = f.stream.Reset() // pubsub then opens another

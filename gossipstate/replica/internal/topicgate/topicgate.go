@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// writeTimeout is the deadline of one RPC, as in pubsub.
+// writeTimeout is the deadline of an RPC that the gate adds, as in pubsub.
 const writeTimeout = 30 * time.Second
 
 // Limits on the RPCs of a throttled peer, which needs only subscriptions and control messages. Guesses.
@@ -30,6 +30,10 @@ const (
 	throttledRate   = 64 << 10  // bytes per second
 	throttledCost   = 4 << 10   // bytes added to each RPC
 
+	// A reader of two members forwards the messages of each to the other, after an IDONTWANT for a large one. For each message
+	// that a peer is sent, it may therefore send two RPCs of that size beyond the rate, up to maxCredit bytes in all.
+	maxCredit = 4 << 20
+
 	// headStart delays each RPC to such a peer. A message wakes the writers of hundreds of them at once, and the other
 	// peers would wait for the CPU behind those.
 	headStart = time.Millisecond
@@ -37,8 +41,8 @@ const (
 
 // Policy decides what passes. Its methods are called concurrently, and only Pause may block.
 type Policy interface {
-	// TakesPart reports whether p may send and receive everything of a topic.
-	TakesPart(p peer.ID, topic string) bool
+	// TakesPart reports whether the peer on c may send and receive everything of a topic.
+	TakesPart(c network.Conn, topic string) bool
 	// Subscribed reports that a peer which does not take part in a topic has subscribed to it.
 	Subscribed(c network.Conn, topic string)
 	// Reads reports whether such a peer may receive the topic, and Forwards whether it gets one message of it.
@@ -57,11 +61,12 @@ type Gate struct {
 
 	mu      sync.Mutex
 	filters map[*filter]bool // of the open streams
+	credits map[peer.ID]int  // in bytes; only of peers with an outbound stream
 }
 
 // New returns a gate for the topics that begin with prefix.
 func New(prefix string, policy Policy) *Gate {
-	return &Gate{prefix: prefix, policy: policy, filters: map[*filter]bool{}}
+	return &Gate{prefix: prefix, policy: policy, filters: map[*filter]bool{}, credits: map[peer.ID]int{}}
 }
 
 // Refresh announces and cancels subscriptions after the policy has changed. It does not block.
@@ -93,14 +98,35 @@ func (g *Gate) close(f *filter) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.filters, f)
+	if !f.inbound {
+		delete(g.credits, f.peer)
+	}
+}
+
+// earn credits the peer of an outbound filter for a message that it is sent.
+func (g *Gate) earn(f *filter, bytes int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.filters[f] {
+		g.credits[f.peer] = min(g.credits[f.peer]+2*(bytes+throttledCost), maxCredit)
+	}
+}
+
+// spend pays for an RPC of p from its credit, and returns how long p must wait for the rest.
+func (g *Gate) spend(p peer.ID, bytes int) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	cost := bytes + throttledCost
+	paid := min(cost, g.credits[p])
+	if paid > 0 {
+		g.credits[p] -= paid
+	}
+	return time.Duration(cost-paid) * time.Second / throttledRate
 }
 
 // Outbound wraps a stream that pubsub writes. The peer receives nothing of a topic that it may not use.
 func (g *Gate) Outbound(s network.Stream) network.Stream {
-	return &outbound{Stream: s, filter: g.open(s, false, func(b []byte) (int, error) {
-		_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
-		return s.Write(b)
-	})}
+	return &outbound{Stream: s, filter: g.open(s, false, s.Write)}
 }
 
 type outbound struct {
@@ -177,7 +203,7 @@ func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer) error {
 		if size > maxSkippedRPC {
 			return msgio.ErrMsgTooLarge
 		}
-		f.gate.policy.Pause(f.peer, time.Duration(size+throttledCost)*time.Second/throttledRate)
+		f.gate.policy.Pause(f.peer, f.gate.spend(f.peer, int(size)))
 		if size > maxThrottledRPC {
 			_, err = in.Discard(int(size))
 			return err

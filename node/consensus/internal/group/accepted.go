@@ -115,7 +115,7 @@ func readAccepted(dir string) (p acceptedGroup, err error) {
 	if err == nil {
 		p.roster, b, err = cutRoster(b)
 	}
-	if err == nil && len(b) > 0 { // version 0.2 stores no history
+	if err == nil && len(b) > 0 { // a file of release 0.2 has no history
 		_, err = cutFixed(b, &p.history)
 	}
 	if err != nil {

@@ -73,7 +73,7 @@ type recordHead struct {
 	Leader      gossipstate.ID // zero if none is known
 }
 
-// recordTail follows the roster. Version 0.2 does not write it.
+// recordTail follows the roster. It is missing from a record that release 0.2 has stored, or that was written with a full quota.
 type recordTail struct {
 	Commit      position // a recent entry that is committed
 	Follows     bool     // the store is a founder, and has seen signs of an earlier group

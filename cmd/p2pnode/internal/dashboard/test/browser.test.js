@@ -35,7 +35,7 @@ describe('the dashboard', { skip }, () => {
     await shows(page, '#access', 'open network')
     await shows(page, '#reachability', '/ip4/127.0.0.1/')
     await page.locator('#graph .drawing .edge.mesh[d^=M]').waitFor({ state: 'attached' })
-    assert.equal(page.url(), `${dashboard.origin}/ui/`)
+    assert.equal(page.url(), `${dashboard.origin}/ui/?node=n1`)
   })
 
   test('saves the graph as SVG', async () => {
@@ -64,12 +64,12 @@ describe('the dashboard', { skip }, () => {
     // Only a write that happens while the page is watching is timed, so a write is repeated if the stream was not yet open.
     let i = 0
     await eventually(async () => {
-      await setKey(page, 'shape', `round-${++i}`)
+      await setKey(page, `shape${++i}`, 'round')
       await page.locator('#write', { hasText: 'shape' }).waitFor({ timeout: 5000 })
     })
     await shows(page, '#write .reached', '3/3')
     await shows(page, '#write', 'last to hear')
-    await shows(page, '#events li', /put\s*shape v\d+ by n1/)
+    await shows(page, '#events li', /put\s*shape\d+ v\d+ by n1/)
     await eventually(async () => assert.equal(await page.locator('#graph .node .arrival').count(), 3))
   })
 
@@ -394,17 +394,16 @@ describe('the dashboard', { skip }, () => {
     assert.deepEqual(await other.locator('dialog .actions button').allInnerTexts(), ['Copy value'])
     await shows(other, '.top', 'read-only')
     assert.equal(await other.locator('form, td button:not(.link)').count(), 0)
-    assert.equal(await other.evaluate(async () => (await fetch('api/actions', { method: 'POST', body: '{"action":"set","key":"k"}' })).status), 403)
+    assert.equal(await other.evaluate(async () => (await fetch(`api/actions?token=${localStorage.getItem('token')}`, { method: 'POST', body: '{"action":"set","key":"k"}' })).status), 403)
     await single.stop()
     await shows(other, '#stale', /'p2pnode ui' is not running.*Its data is .* old/s)
     await other.close()
   })
 
-  test('shows nothing without the cookie, and accepts a link only once', async () => {
+  test('shows nothing without the token, and accepts a link only once', async () => {
     const first = await lab.page(), second = await lab.page({ failing: true, options: {} }), link = await dashboard.link()
     await first.goto(link)
     await shows(first, '#members', 'n1')
-    assert.equal(await first.evaluate(() => document.cookie), '')
     await second.goto(link)
     await shows(second, '[role=alert]', 'expired or was already used')
     await second.reload()
@@ -428,6 +427,27 @@ describe('the dashboard', { skip }, () => {
     assert.equal(read, false)
     assert.doesNotMatch(await lab.cli('--node n1 state ls'), /foreign/)
     await other.close()
+  })
+
+  test('gives another port no credentials, and stays signed in after a reload and in a second tab', async () => {
+    const received = []
+    const { port } = await lab.serve((request, response) => {
+      received.push(request.url, ...request.rawHeaders)
+      response.setHeader('Content-Type', 'text/html').end('<!doctype html><title>other</title>')
+    })
+    const first = await lab.open(dashboard), second = await lab.page()
+    await shows(first, '#members', 'n1')
+    await first.reload()
+    await shows(first, '#members', 'n1')
+    await second.goto(`${dashboard.origin}/ui/`)
+    await shows(second, '#members', 'n1')
+    const token = await second.evaluate(() => localStorage.getItem('token'))
+    await second.goto(`http://127.0.0.1:${port}/ui/`)
+    assert.equal(await second.evaluate(() => fetch('api/items').then(() => localStorage.length)), 0)
+    assert.ok(received.includes('/ui/api/items'))
+    assert.deepEqual(received.filter((text) => text.includes(token) || /^cookie$/i.test(text)), [])
+    await first.close()
+    await second.close()
   })
 
   test('adds a node', async () => {

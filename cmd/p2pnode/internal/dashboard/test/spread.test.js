@@ -43,3 +43,27 @@ test('expiry and catching up are no writes, and the number of writes is bounded'
   for (let i = 0; i < 1000; i++) spread.applied(change('a', 1001, { version: String(i) }))
   assert.equal(spread.writes.size, 200)
 })
+
+test('a node that returns or joins has a complete write, without changing its times', () => {
+  const { spread, write } = tracked()
+  spread.compared({ began: 2000, at: 2100, groups: [['a', 'b']] })
+  spread.applied(change('c', 60_000, { cause: 'sync' }))
+  spread.compared({ began: 61_000, at: 61_100, groups: [['a', 'b'], ['c', 'e'], ['d']] })
+  assert.deepEqual([[...write.late.keys()], write.of, timeTo(write, 1)], [['c', 'e'], 2, 20])
+})
+
+test('equal digests do not credit a write that has lost', () => {
+  const winner = change('c', 3000, { owner: 'c', kind: 'put' })
+  for (const report of [change('c', 3000, { kind: 'lost', winner }), { ...winner, node: 'a', old: change() }]) {
+    const { spread, write } = tracked()
+    spread.applied(report)
+    spread.compared({ began: 4000, at: 4100, groups: [['a', 'b', 'c', 'd']] })
+    assert.deepEqual([write.successor.lost, write.successor.entry.owner, write.arrivals.size, write.late.size, write.of], [true, 'c', 2, 0, 4])
+  }
+})
+
+test('a later version replaces a write without a conflict', () => {
+  const { spread, write } = tracked()
+  spread.applied(change('a', 3000, { version: '2', old: change() }))
+  assert.deepEqual([write.successor.lost, write.successor.entry.version], [false, '2'])
+})

@@ -1,32 +1,40 @@
 // The question before an action that removes something.
 
-import { attempt } from './server.js'
+import { facts, preview, replacing } from './entry.js'
+import { attempt, report } from './server.js'
 import { state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
-import { Dialog, field, html, Refusal } from './widgets.js'
+import { Dialog, field, html, Refusal, Waiting } from './widgets.js'
 
-/** @extends {Component<{question: Question}, {busy: boolean, failure?: Failure}>} */
+/** @extends {Component<{question: Question}, {busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}>} */
 class Confirm extends Component {
+  /** @type {{busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}} */
+  state = { busy: false, replaced: this.props.question.replaced, warned: false }
+
   /** @param {MouseEvent} event */
   async confirm(event) {
     if (event.detail > 1 || this.state.busy) return // the double click that opened the dialog must not also confirm it
-    const { action, fields } = this.props.question, dialog = field(event).closest('dialog')
+    const { action, fields, subject } = this.props.question, dialog = field(event).closest('dialog')
     this.setState({ busy: true })
-    const failure = await attempt(action, this.state.failure?.conflict ? { ...fields, if_version: undefined } : fields)
+    const { failure } = await attempt(action, { ...fields, ...replacing(this.state.replaced) })
     if (!failure) dialog?.close()
-    else if (dialog?.open) this.setState({ busy: false, failure })
-    else update({ failed: failure })
+    else if (!dialog?.open) report(`${action} ${subject}`, failure)
+    else if (failure.conflict) this.setState({ busy: false, failure, replaced: failure.current, warned: true })
+    else this.setState({ busy: false, failure })
   }
 
   render() {
-    const { title, subject, detail, verb } = this.props.question, { busy, failure } = this.state
+    const { title, subject, detail, verb, action } = this.props.question, { busy, failure, replaced, warned } = this.state
+    const done = action === 'delete' && !replaced
     return html`<${Dialog} title=${title} kind="confirm" onClose=${() => update({ question: null })}>
       <pre>${subject}</pre>
-      <p>${detail}</p>
       <${Refusal} failure=${failure} />
+      ${replaced && html`<p class="dim">${facts(replaced)}</p><pre id="replaced">${preview(replaced)}</pre><p>${detail}</p>`}
+      ${!this.props.question.replaced && html`<p>${detail}</p>`}
       <form method="dialog" class="actions">
-        <button autofocus>Keep it</button>
-        <button type="button" class="danger" aria-disabled=${busy} onClick=${this.confirm.bind(this)}>${verb}${failure?.conflict && ' anyway'}</button>
+        <${Waiting} busy=${busy} />
+        <button autofocus>${done ? 'Close' : busy ? 'Stop waiting' : 'Keep it'}</button>
+        <button type="button" class="danger" disabled=${done} aria-disabled=${busy} onClick=${this.confirm.bind(this)}>${verb}${warned && ' anyway'}</button>
       </form>
     <//>`
   }

@@ -1,14 +1,16 @@
 // The toolbar that writes a key and injects faults.
 
 import { duration, percent } from './format.js'
-import { act } from './server.js'
-import { partitionText, state, update } from './store.js'
-import { Action, Badge, Dialog, html, Picker } from './widgets.js'
+import { act, attemptVisibly, report } from './server.js'
+import { state, update } from './store.js'
+import { fromEditor } from './value.js'
+import { Action, Dialog, html, Picker } from './widgets.js'
 
 const DELAYS = [0, 10, 50, 100, 250, 500] // milliseconds
 const LOSSES = [0, 1, 5, 10, 25, 50] // percent
 
 let partitioning = false
+let setting = '' // the label of the form's write, while it is in progress
 
 /** @param {SubmitEvent} event */
 function formData(event) {
@@ -16,11 +18,34 @@ function formData(event) {
   return new FormData(/** @type {HTMLFormElement} */ (event.currentTarget))
 }
 
+/**
+ * Creates a key, or asks before it replaces the value of an existing one.
+ * @param {string} key
+ * @param {string} text
+ */
+async function setKey(key, text) {
+  // Requests that wait for a paused node would soon use up the browser's connections, and then Resume would wait too.
+  if (setting) return report(`set ${key}`, { detail: `it was not sent, because the page is still waiting to ${setting}.`, hint: 'Try again afterwards.' })
+  const { node } = state.query, label = setting = `set ${key}${node && ` on ${node}`}`
+  const fields = { ...state.query, key, data: fromEditor({ form: 'lf', text }) }
+  update({ pinned: '' })
+  const failure = await attemptVisibly(label, 'set', fields)
+  setting = ''
+  if (!failure) return
+  if (!failure.current) return report(label, failure)
+  if (document.querySelector('dialog')) return report(label, { detail: 'the key exists.' }) // a late question must not get another one's click
+  update({
+    question: {
+      title: 'Replace this value?', subject: key, verb: 'Replace value', action: 'set', fields, replaced: failure.current,
+      detail: 'The key keeps its content type and expiry time.',
+    },
+  })
+}
+
 function SetKey() {
   const submit = (/** @type {SubmitEvent} */ event) => {
     const data = formData(event)
-    update({ pinned: '' })
-    act('set', { key: data.get('key'), value: data.get('value') })
+    setKey(String(data.get('key')), String(data.get('value')))
   }
   return html`<form class="group set" aria-label="Set a key" onSubmit=${submit}>
     <input name="key" aria-label="Key" placeholder="key" required autocomplete="off" autocapitalize="off" spellcheck=${false} />
@@ -64,9 +89,7 @@ const choices = (values, current, text) => [...new Set([...values, current])].so
 
 /** @param {{network: Network}} props */
 function FaultControls({ network: { nodes, faults } }) {
-  const split = partitionText(faults.partition)
   return html`<div class="group" role="group" aria-label="Faults">
-    ${split && html`<span id="partition" title=${split}><${Badge} status="fault">${split.length > 40 ? 'partitioned' : split}<//></span>`}
     <button type="button" disabled=${nodes.length < 2} onClick=${() => { partitioning = true; update() }}>Partition…</button>
     <${Action} action="heal">Heal<//>
     <label><span class="dim">delay </span><${Picker} label="Delay" value=${String(faults.delay_ms)} options=${choices(DELAYS, faults.delay_ms, duration)}

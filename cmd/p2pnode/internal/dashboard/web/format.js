@@ -57,5 +57,11 @@ export function hostPort(addr) {
   return host ? `${addr.includes('/p2p-circuit') ? 'via ' : ''}${family === 'ip6' ? `[${host}]` : host}:${port}` : addr
 }
 
+/**
+ * Returns a message of the server with a capital and a full stop.
+ * @param {string} [text]
+ */
+export const sentence = (text = '') => text.replace(/^[a-z]+(?= )/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/[^.?!]$/, '$&.')
+
 /** Compares texts so that n2 comes before n10. */
 export const naturally = new Intl.Collator('en', { numeric: true }).compare

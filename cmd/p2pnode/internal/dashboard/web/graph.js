@@ -1,7 +1,7 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
 import { count, duration } from './format.js'
-import { inOrder } from './spread.js'
+import { hasLost, inOrder } from './spread.js'
 import { currentTopic, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
 import { Drawing, html, look, Panel, Picker } from './widgets.js'
@@ -32,7 +32,8 @@ function sides() {
  * @param {Map<string, number>} side
  */
 function edges(side) {
-  const { network, view } = state, topic = currentTopic()
+  const { network, view, unreachable, agreement } = state, topic = currentTopic()
+  if (unreachable && !(network && agreement)) return [] // no node reports them
   const ends = network?.nodes ?? (view ? [{ id: view.status.node.id, links: view.peers }] : [])
   const killed = new Set(state.nodes.filter((n) => n.status === 'killed').map((n) => n.id)) // its peers notice only later
   /** @type {Map<string, Edge>} */
@@ -193,11 +194,13 @@ export class Graph extends Component {
     const { began, delays } = this.replay
     // While writes follow each other quickly, no replay would finish.
     const hurried = state.pinned === '' && [...state.spread.writes.values()].some((w) => w !== write && w.at > write.at - REPLAY)
-    return new Map(inOrder(write).map(([id, { after, exact }], i) => {
+    const timed = inOrder(write).map(([id, { after, exact }], i) => {
       if (!delays.has(id)) delays.set(id, hurried ? -REPLAY : Math.max(0, began + i * step - now))
       const text = id === write.entry.owner ? 'wrote' : `${exact ? '+' : '≤ '}${duration(Math.max(after, 1))}`
-      return [id, { key, delay: delays.get(id), text }]
-    }))
+      return /** @type {const} */ ([id, { key, delay: delays.get(id), text }])
+    })
+    const late = [...write.late.keys()].map((id) => /** @type {const} */ ([id, { key, delay: 0, text: 'later' }]))
+    return new Map([...timed, ...late])
   }
 
   render() {
@@ -225,7 +228,8 @@ export class Graph extends Component {
       <${Drawing} kind="graph" label="Peer graph. The table of members has the same information." draw=${draw} />
       <p class="legend">
         ${legend.map(([kind, text]) => html`<span><svg width="20" height="10"><path class="edge ${kind}" d="M0 5H20" /></svg>${text}</span>`)}
-        ${write && html`<span><svg width="14" height="14"><circle class="has good" cx="7" cy="7" r="6" /></svg>has <code>${write.entry.key}</code></span>`}
+        ${write && html`<span><svg width="14" height="14"><circle class="has good" cx="7" cy="7" r="6" /></svg>
+          ${write.successor ? 'had' : 'has'} <code>${write.entry.key}</code>${write.successor && (hasLost(write) ? ' before it lost' : ' before it was replaced')}</span>`}
         <span><svg width="14" height="14"><circle class="phi" cx="7" cy="7" r="5" pathLength="1" stroke-dasharray=".7 1" /></svg>suspicion (phi)</span>
         ${nodes.some(behindNAT) &&
           html`<span><svg width="14" height="14"><circle class="nat" cx="7" cy="7" r="6" /></svg>no public address</span>`}

@@ -1,12 +1,13 @@
 // The table of keys, by folder and by page.
 
 import { browse, keysPath } from './browse.js'
+import { preview } from './entry.js'
 import { age } from './format.js'
-import { askToDelete, preview, writable } from './key.js'
+import { askToDelete, writable } from './key.js'
 import { writeID } from './spread.js'
 import { agreeing, currentTopic, nameOf, state, update } from './store.js'
 import { showWrite } from './timeline.js'
-import { Bar, field, html, Panel, Picker, Table } from './widgets.js'
+import { Badge, Bar, field, html, Panel, Picker, Table } from './widgets.js'
 
 /**
  * Shows how many live nodes are known to have a version: those that received it while the page was open, and those with the same
@@ -47,15 +48,17 @@ function Row({ entry }) {
   const { filter: { prefix, folders }, view, session } = state, { key } = entry, now = view?.at ?? 0
   const name = folders && key.startsWith(prefix) && key.slice(prefix.lastIndexOf('/') + 1) || key
   const open = () => entry.folder ? browse({ prefix: key }) : update({ opened: { ...entry } })
-  return html`<tr>
+  const winner = entry.replaced_by
+  return html`<tr class=${winner ? 'replaced' : ''}>
     <th scope="row" class="name"><button type="button" class="link ${entry.folder ? 'folder' : ''}" aria-label="Open ${key}" onClick=${open}><code>${name}</code></button></th>
     ${entry.folder ? html`<td colspan="6" class="dim">folder</td>` : html`
       <td class="clip value">${preview(entry)}</td>
       <td class="wide clip">${nameOf(entry.owner)}</td>
       <td class="wide">${entry.version}</td>
       <td class="wide">${age(entry.written, now)}${entry.expires && html` <span class="dim">(${age(now, Date.parse(entry.expires))} left)</span>`}</td>
-      <td><${Holders} entry=${entry} /></td>
-      ${session?.write && html`<td class="wide end">${!entry.deleted && writable(entry) &&
+      <td>${winner ? html`<${Badge} status="lost">${winner.deleted ? 'deleted' : 'replaced'} by ${nameOf(winner.owner)}<//>`
+        : html`<${Holders} entry=${entry} />`}</td>
+      ${session?.write && html`<td class="wide end">${!entry.deleted && !winner && writable(entry) &&
         html`<button type="button" aria-label="Delete ${key}" onClick=${() => askToDelete(entry)}>Delete…</button>`}</td>`}`}
   </tr>`
 }

@@ -1,11 +1,12 @@
 // The frame of the page: its header, its notices and its two views.
 
 import { Access } from './access.js'
+import { writeAddress } from './address.js'
 import { refreshKeys } from './browse.js'
 import { Confirmation } from './confirm.js'
 import { Controls } from './controls.js'
 import { Events } from './events.js'
-import { age, count, duration, shortID } from './format.js'
+import { age, count, duration, sentence, shortID } from './format.js'
 import { Graph } from './graph.js'
 import { KeyDetails } from './key.js'
 import { KeyList } from './keys.js'
@@ -16,7 +17,7 @@ import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
 import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
-import { agreeing, currentTopic, state, subscribe, update } from './store.js'
+import { agreeing, currentTopic, partitionText, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
 import { Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
@@ -52,46 +53,63 @@ function Header() {
     <div class="facts">
       ${status && html`<span><b>${status.network.name}</b> <span class="dim">${status.network.authorities?.length ? 'private' : 'open'}</span></span>`}
       ${network ? html`<label><span class="dim">seen from </span><${Picker} label="Seen from" value=${query.node}
-          options=${network.nodes.map((n) => [n.name, n.name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
+          options=${(network.names.length > 0 ? network.names : [query.node]).map((name) => [name, name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
         : status && html`<b id="node-name">${status.node.name}</b>`}
       ${topics.length > 1 && html`<label><span class="dim">topic </span><${Picker} label="Topic" value=${currentTopic()}
           options=${topics.map((t) => [t, t])} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`}
       ${status && html`<code class="dim wide" title=${status.node.id}>${shortID(status.node.id)}</code>`}
       ${status?.addrs?.length ? html`<span class="wide"><${Copy} text=${status.addrs[0]}>Copy address<//></span>` : null}
+      ${state.session?.write === false && html`<span class="badge plain" title="Start the dashboard with --write to make changes.">read-only</span>`}
+    </div>
+    <div class="facts verdict">
       <${Verdict} />
       ${of > 0 && (network || !unreachable) && html`<span id="agreement"><${Badge} status=${most === of ? 'ok' : 'warn'}>${most}/${of} agree<//></span>`}
-      ${status && html`<span class="dim wide" title=${status.node.version}>
+      ${status && !unreachable && html`<span class="dim wide" title=${status.node.version}>
         ${status.node.version.split('-')[0]} · up ${duration(1000 * Math.ceil(status.node.uptime_seconds))}</span>`}
-      ${state.session?.write === false && html`<span class="badge plain" title="Start the dashboard with --write to make changes.">read-only</span>`}
     </div>
   </header>`
 }
 
 function Notices() {
-  const { view, network, unreachable, failed, query } = state, problems = unreachable ? [] : view?.status.problems ?? []
-  const hint = unreachable?.hint ?? (network?.nodes.length ? 'Choose another node under “seen from”.' : network ? 'The testnet was stopped.' : '')
+  const { view, network, unreachable, query } = state, problems = unreachable ? [] : view?.status.problems ?? []
+  const hint = unreachable?.hint ?? (network?.nodes.length ? 'Choose another node under “seen from”.' : '')
+  const split = partitionText(network?.faults.partition ?? null)
   return html`
+    ${split && html`<p class="notice bad" id="partition" role="status"><b>Partitioned:</b> ${split}</p>`}
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
-      <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail}.</b>
-      ${view && ` Its data is ${age(view.at, Date.now())} old.`} ${hint}</p>`}
+      <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail.replace(/\.$/, '')}.</b>
+      ${view && ` Its data is ${age(view.at, Date.now())} old.`}${` ${sentence(hint)}`}</p>`}
     ${!unreachable && servicesDown().length > 0 && html`<p class="notice bad" id="services-down" role="status">
       <b>No healthy instance:</b> ${servicesDown().join(', ')}</p>`}
     ${problems.length > 0 && html`<details class="notice ${problems.some((p) => p.level === 'error') ? 'bad' : 'warn'}" id="problems" open>
       <summary><b>${count(problems.length, 'problem')}</b><span>: ${problems.map((p) => p.detail).join(' · ')}</span></summary>
       <ul>${problems.map((p) => html`<li><${Badge} status=${p.level}>${p.code}<//> ${p.detail}${p.hint && html`<br /><b>What to do:</b> ${p.hint}`}</li>`)}</ul>
-    </details>`}
-    ${failed && html`<p class="notice bad toast" role="alert"><span><b>${failed.detail}</b> ${failed.hint}</span>
-      <button type="button" onClick=${() => update({ failed: null })}>Dismiss</button></p>`}`
+    </details>`}`
 }
 
+/** The actions in progress and the last failure. They lie over the page, so they move nothing. */
+function Toasts() {
+  const { busy, failed } = state
+  return html`<div class="toasts">
+    ${busy.size > 0 && html`<p class="notice info waiting" id="waiting" role="status">Waiting for: ${[...busy].join(', ')}…</p>`}
+    ${failed && html`<p class="notice bad" role="alert"><span><b>${sentence(failed.detail)}</b> ${sentence(failed.hint)}</span>
+      <button type="button" onClick=${() => update({ failed: null })}>Dismiss</button></p>`}
+  </div>`
+}
+
+/**
+ * In a testnet, the notices come after the members, whose buttons must not move. The dialogs outlast a change of the view, so that Back
+ * loses no draft.
+ */
 function Page() {
   const { denied, session } = state
   return html`<${Header} />
     ${denied && html`<main><section class="panel denied" role="alert"><h2>${denied.detail}</h2><p>${denied.hint}</p></section></main>`}
     ${session && !denied && (simulating() ? html`<main><${Simulator} /></main>` : html`<main class=${state.unreachable ? 'stale' : ''}>
       <${Controls} />
-      <${Notices} />
+      ${!session.testnet && html`<${Notices} />`}
       <${Members} />
+      ${session.testnet && html`<${Notices} />`}
       <div class="row"><${Graph} /><${Timeline} /></div>
       <${Services} />
       <${KeyList} />
@@ -101,9 +119,10 @@ function Page() {
       <div class="row layers"><${Rings} /><${Aggregates} /><${Locks} /></div>
       <div class="row"><${Reachability} /><${Events} /></div>
       <${MemberDetails} />
-      <${KeyDetails} />
-      <${Confirmation} />
-    </main>`)}`
+    </main>`)}
+    <${Toasts} />
+    <${KeyDetails} />
+    <${Confirmation} />`
 }
 
 const root = /** @type {HTMLElement} */ (document.getElementById('page'))
@@ -113,6 +132,7 @@ function draw() {
   pending = false
   render(html`<${Page} />`, root)
   drawn = performance.now()
+  writeAddress()
   if (state.view) document.title = `${state.view.status.node.name} · ${state.view.status.network.name} · p2pnode`
 }
 

@@ -7,7 +7,7 @@ import { Action, Badge, Copy, Dialog, field, html, line, Panel, Table } from './
 
 /** @typedef {import('./store.js').NodeRow} NodeRow */
 
-const SEVERITY = ['dead', 'killed', 'suspect', 'paused', 'unknown', 'alive', 'left']
+const SEVERITY = ['dead', 'killed', 'stopped', 'suspect', 'paused', 'unknown', 'alive', 'left']
 
 /** @type {Record<string, (row: NodeRow) => number>} What each column sorts by. Equal rows stay sorted by name. */
 const ORDERS = {
@@ -79,11 +79,16 @@ const topicsOf = (id) => (state.view?.topics ?? []).filter((t) => t.holders?.som
 const matches = (row) => !search || row.id === search || [row.name, row.status, ...addresses(row), topicsOf(row.id), row.member?.version,
   ...Object.entries(row.member?.tags ?? {}).map((tag) => tag.join('='))].some((text) => text?.toLowerCase().includes(search.toLowerCase()))
 
-/** @param {{process: Process}} props */
+/**
+ * Each button has its own place, so a second click never lands on the action that undoes the first.
+ * @param {{process: Process}} props
+ */
 function ProcessActions({ process: { name, state: now } }) {
-  const button = (/** @type {string} */ text) =>
-    html`<${Action} action=${text.toLowerCase()} fields=${{ node: name }} label="${text} ${name}">${text}<//>`
-  return html`<span class="actions">${now !== 'killed' && button(now === 'paused' ? 'Resume' : 'Pause')}${button(now === 'killed' ? 'Restart' : 'Kill')}</span>`
+  const button = (/** @type {string} */ text, /** @type {boolean} */ off) =>
+    html`<${Action} action=${text.toLowerCase()} fields=${{ node: name }} label="${text} ${name}" off=${off}>${text}<//>`
+  const paused = now === 'paused', killed = now === 'killed'
+  return html`<span class="actions">
+    ${button('Pause', paused || killed)}${button('Kill', killed)}${button(paused ? 'Resume' : 'Restart', !paused && !killed)}</span>`
 }
 
 export function Members() {
@@ -91,27 +96,31 @@ export function Members() {
   const rows = nodes.filter(matches).sort((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
   const tally = SEVERITY.map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
   const tagged = nodes.some((n) => tags(n.member, DEFAULT_TAG).length > 0)
-  const head = [sortable('Name'), sortable('Status'), actions ? 'Address*' : 'Address', 'Topics*', 'Version*',
-    sortable('Phi', 'wide'), sortable('Heard', 'wide'), sortable('RTT', 'wide'), tagged && 'Tags*', actions && html`<th scope="col" class="end"><span class="hidden">Actions</span></th>`]
+  // The buttons come before the columns whose widths change.
+  const head = [sortable('Name', actions ? 'fit' : ''), actions && html`<th scope="col" class="fit"><span class="hidden">Actions</span></th>`,
+    sortable('Status'), html`<th scope="col" class=${actions ? 'extra' : ''}>Address</th>`,
+    ['Topics', 'Version'].map((name) => html`<th scope="col" class="extra">${name}</th>`),
+    sortable('Phi', 'wide'), sortable('Heard', 'wide'), sortable('RTT', 'wide'), tagged && 'Tags*']
   const tools = html`<input type="search" aria-label="Find members" placeholder="name, address or tag" value=${search}
     onInput=${(/** @type {Event} */ e) => { search = field(e).value; update() }} />
     ${nodes.length > ROWS && html`<button type="button" aria-pressed=${expanded} onClick=${() => { expanded = !expanded; update() }}>Show all</button>`}`
   return html`<${Panel} id="members" title="Members" tools=${tools} note=${tally.map((part) => part.join(' ')).join(', ')}>
     <${Table} label="Members" head=${head} empty=${nodes.length ? 'No member matches.' : 'Waiting for the node…'}>${rows.map((row) => {
       const { id, name, status, member, peer, process } = row, addrs = addresses(row)
-      const live = member && !member.self && (member.status === 'alive' || member.status === 'suspect')
+      const seen = member && !member.self && !state.unreachable ? member : null // what the viewed node reports of it now
+      const live = seen && (seen.status === 'alive' || seen.status === 'suspect')
       return html`<tr key=${id} data-name=${name}>
         <th scope="row" class="clip"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
-        <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : member && member.status !== status ? `seen ${member.status}` : ''}</span></td>
-        <td class="clip address ${actions ? 'wide' : ''}" title=${addrs.join('\n')}>
+        ${actions && html`<td>${process && html`<${ProcessActions} process=${process} />`}</td>`}
+        <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : seen && seen.status !== status ? `seen ${seen.status}` : ''}</span></td>
+        <td class="clip address ${actions ? 'extra' : ''}" title=${addrs.join('\n')}>
           <code>${addrs[0] ?? '–'}</code>${addrs.length > 1 && html` <span class="dim wide">+${addrs.length - 1}</span>`}</td>
-        <td class="wide clip">${topicsOf(id) || '–'}</td>
-        <td class="wide clip" title=${member?.version}>${member?.version.split('-')[0] || '–'}</td>
-        <td class="wide">${live ? html`<${Sparkline} id=${id} /> ${member.phi.toFixed(1)}` : '–'}</td>
-        <td class="wide">${age(member && !member.self ? member.last_heard : null, view?.at ?? 0)}</td>
+        <td class="extra clip">${topicsOf(id) || '–'}</td>
+        <td class="extra clip" title=${member?.version}>${member?.version.split('-')[0] || '–'}</td>
+        <td class="wide">${live ? html`<${Sparkline} id=${id} /> ${seen.phi.toFixed(1)}` : '–'}</td>
+        <td class="wide">${age(seen ? seen.last_heard : null, view?.at ?? 0)}</td>
         <td class="wide">${peer && live ? html`${rtt(peer)} <span class="dim">${path(peer)}</span>` : '–'}</td>
         ${tagged && html`<td class="wide clip">${tags(member, DEFAULT_TAG)}</td>`}
-        ${actions && html`<td class="end">${process && html`<${ProcessActions} process=${process} />`}</td>`}
       </tr>`
     })}<//>
   <//>`
@@ -139,7 +148,7 @@ function facts(m) {
 export function MemberDetails() {
   const row = state.nodes.find((n) => n.id === state.inspected)
   if (!row) return null
-  const { id, name, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id).slice(0, 15)
+  const { id, name, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id)
   const all = [['Peer ID', html`<code>${id}</code>`], ['Process', process?.state], ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`],
     ...(member ? facts(member) : [])]
   return html`<${Dialog} title=${name} kind="side" onClose=${() => update({ inspected: '' })}>

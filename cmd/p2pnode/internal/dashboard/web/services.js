@@ -1,6 +1,7 @@
 // The instances of all services. The panel appears while there are any.
 
 import { count, naturally } from './format.js'
+import { Command } from './lists.js'
 import { nameOf, state } from './store.js'
 import { Badge, html, Panel, Table } from './widgets.js'
 
@@ -18,8 +19,8 @@ export function Services() {
   const list = state.view?.services
   if (!list) return null
   const rows = list.items.toSorted((a, b) => naturally(a.name, b.name) || naturally(nameOf(a.node), nameOf(b.node)))
-  const cut = rows.length < list.total ? `; the first ${rows.length} are shown` : ''
-  return html`<${Panel} id="services" title="Services" note=${`${count(list.total, 'instance')}, ${list.healthy} healthy${cut}`}>
+  const cut = rows.length < list.total && html`; the first ${rows.length} are shown, and <${Command} words="service ls" topic="" /> lists all`
+  return html`<${Panel} id="services" title="Services" note=${html`${count(list.total, 'instance')}, ${list.healthy} healthy${cut}`}>
     <${Table} label="Services" head=${['Service', 'Node', 'Status', 'Address*', 'Tags*', 'Detail*']}>${rows.map((i) => html`<tr key=${`${i.node} ${i.id}`}>
       <th scope="row" class="clip">${i.name} ${i.id !== i.name && html`<span class="dim">${i.id}</span>`}</th>
       <td class="clip">${nameOf(i.node)}</td>

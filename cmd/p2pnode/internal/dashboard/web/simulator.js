@@ -90,9 +90,13 @@ export class Simulator extends Component {
       ${curves.map((whole, i) => {
         const curve = whole.filter((p) => p.seconds <= span), last = curve.at(-1)
         if (!last) return null
-        const points = (/** @type {'mean' | 'min' | 'max'} */ key) => [...curve.map((p) => [x(p.seconds), y(p[key])]), [right, y(last[key])]]
+        // A share holds until the next round. The line has the mean time to each share, like the table.
+        const points = (/** @type {'min' | 'max'} */ key) =>
+          curve.flatMap((p, n) => [p.seconds, curve[n + 1]?.seconds ?? span].map((seconds) => [x(seconds), y(p[key])]))
+        const times = (this.state[MODELS[i]].value?.percentile_seconds ?? []).filter((seconds) => seconds <= span)
+        const mean = [[left, bottom], ...times.map((seconds, n) => [x(seconds), y((n + 1) / 100)])]
         return html`<g class="model ${MODELS[i]} ${this.state[MODELS[i]].outdated ? 'outdated' : ''}">
-          <path class="band" d="${line([...points('max'), ...points('min').reverse()])}Z" /><path class="curve" d=${line(points('mean'))} /></g>`
+          <path class="band" d="${line([...points('max'), ...points('min').reverse()])}Z" /><path class="curve" d=${line(mean)} /></g>`
       })}`
   }
 
@@ -115,7 +119,7 @@ export class Simulator extends Component {
           onInput=${(/** @type {Event} */ e) => this.slide(name, steps[Number(field(e).value)])} />
         <span class="dim">${help}</span>
       </div>`)}<//>
-      <${Panel} id="curves" title="How one update spreads" note="share of the live nodes that have it; the bands span all runs">
+      <${Panel} id="curves" title="How one update spreads" note="mean time to reach each share of the live nodes; the bands span all runs">
         <${Drawing} kind="curves" label="Share of the nodes reached over time. The table has the figures." draw=${this.draw.bind(this)} />
         <${Table} label="Results" head=${['Model', 'To 50 %', 'To 99 %', 'To all', 'Messages per node*', 'Runs*']}>${MODELS.map((model) => this.row(model))}<//>
         <p class="legend">The models compare protocols and settings. They do not predict a real network.</p>

@@ -11,7 +11,9 @@
  * @property {number} at
  * @property {Map<string, Arrival>} arrivals by peer ID
  * @property {number} of the live nodes that it has to reach; constant once it has reached them all
- * @property {boolean} complete
+ * @property {boolean} complete its times are final, because it has reached all live nodes or has lost
+ * @property {Map<string, number>} late when each node got it that was not live before it was complete, by peer ID
+ * @property {{entry: Entry, at: number, lost: boolean}} [successor] the write that has replaced it, or to which it has lost a conflict
  */
 
 const MAX_WRITES = 200
@@ -22,9 +24,27 @@ const HOUSEKEEPING = ['expired', 'forgotten', 'access', 'withdrawn']
 /** @param {Entry} entry */
 export const writeID = (entry) => `${entry.owner} ${entry.version} ${entry.key}`
 
+/** @param {Write} write */
+export const hasLost = (write) => write.successor?.lost ?? false
+
+/**
+ * Notes that a node has a write, unless that is known.
+ * @param {Write} write
+ * @param {string} id
+ * @param {number} at
+ * @param {boolean} exact
+ */
+function arrive(write, id, at, exact) {
+  if (write.arrivals.has(id) || write.late.has(id)) return
+  if (write.complete) write.late.set(id, at)
+  else write.arrivals.set(id, { after: at - write.at, exact })
+}
+
 export class Spread {
   /** @type {Map<string, Write>} oldest first */
   writes = new Map()
+  /** The number of writes, including those that were dropped. */
+  total = 0
   /** @type {string[]} peer IDs of the live nodes */
   live = []
 
@@ -42,16 +62,49 @@ export class Spread {
     const written = this.sameClock && change.written ? Math.min(Date.parse(change.written), change.at) : change.at
     let write = this.writes.get(id)
     const first = !write
-    if (HOUSEKEEPING.includes(change.cause)) return true
+    if (HOUSEKEEPING.includes(change.cause)) {
+      if (write && change.kind === 'put') write.successor = undefined // it is current again, because the winner has gone
+      return true
+    }
+    if (change.old) this.#replace(change.old, change)
     if (!write) {
       if (change.cause === 'sync' && change.at - written > 5000) return false // a node catches up on a write that is not tracked
-      write = { id, entry: change, at: written, arrivals: new Map([[change.owner, { after: 0, exact: true }]]), of: 0, complete: false }
+      write = { id, entry: change, at: written, arrivals: new Map([[change.owner, { after: 0, exact: true }]]), of: 0, complete: false, late: new Map() }
       this.writes.set(id, write)
+      this.total++
       if (this.writes.size > MAX_WRITES) this.writes.delete(this.writes.keys().next().value ?? '')
     }
-    if (!write.complete && !write.arrivals.has(change.node)) write.arrivals.set(change.node, { after: change.at - write.at, exact: true })
-    this.#count(write)
+    if (change.winner) {
+      this.#lose(write, change.winner, change.at)
+    } else {
+      arrive(write, change.node, change.at, true)
+      this.#count(write)
+    }
     return first
+  }
+
+  /**
+   * Notes that a change has taken the place of an entry. A deletion that loses has no event of its own, but no lower version either.
+   * @param {Entry} old
+   * @param {Change} change
+   */
+  #replace(old, change) {
+    const write = this.writes.get(writeID(old))
+    if (!write || write.id === writeID(change)) return
+    if (BigInt(old.version) >= BigInt(change.version)) this.#lose(write, change, change.at)
+    else write.successor ??= { entry: change, at: change.at, lost: false }
+  }
+
+  /**
+   * @param {Write} write
+   * @param {Entry} winner
+   * @param {number} at
+   */
+  #lose(write, winner, at) {
+    if (hasLost(write)) return
+    this.#count(write)
+    write.successor = { entry: winner, at, lost: true }
+    write.complete = true
   }
 
   /**
@@ -61,11 +114,9 @@ export class Spread {
   compared({ began, at, groups }) {
     this.live = groups.flat()
     for (const write of this.writes.values()) {
-      if (write.complete) continue
-      const had = (/** @type {string} */ id) => write.at + (write.arrivals.get(id)?.after ?? Infinity) <= began
-      for (const id of groups.filter((group) => group.some(had)).flat()) {
-        if (!write.arrivals.has(id)) write.arrivals.set(id, { after: at - write.at, exact: false })
-      }
+      if (hasLost(write)) continue // nodes agree because they have the winner
+      const had = (/** @type {string} */ id) => (write.late.get(id) ?? write.at + (write.arrivals.get(id)?.after ?? Infinity)) <= began
+      for (const id of groups.filter((group) => group.some(had)).flat()) arrive(write, id, at, false)
       this.#count(write)
     }
   }

@@ -18,7 +18,7 @@ const PHI_SAMPLES = 30
  * @typedef {object} NodeRow one node, from the testnet's processes and the viewed node's members
  * @property {string} id
  * @property {string} name
- * @property {string} status killed or paused if its process is, and otherwise its status as a member
+ * @property {string} status stopped, killed or paused if its process is, and otherwise its status as a member, if that is known
  * @property {Member} [member]
  * @property {Peer} [peer] the viewed node's connection to it
  * @property {Process} [process]
@@ -29,10 +29,11 @@ export const state = {
   /** @type {Failure | null} why the page cannot start */ denied: null,
   /** @type {Failure | null} why the data is stale */ unreachable: null,
   /** @type {Failure | null} why the last action failed */ failed: null,
-  /** @type {Set<string>} actions in progress */ busy: new Set(),
+  /** @type {Set<string>} the labels of the actions in progress */ busy: new Set(),
 
   /** What the stream is asked for. */
   query: { node: '', topic: '' },
+  /** @type {string[]} the lists that are shown in full */ whole: [],
   /** @type {View | null} */ view: null,
   /** @type {Network | null} */ network: null,
   /** @type {Agreement | null} */ agreement: null,
@@ -42,7 +43,7 @@ export const state = {
   filter: { prefix: '', owner: '', tombstones: false, folders: true },
   /** @type {Entry[]} the last row of each page before the one that is shown */ pages: [],
   /** @type {Keys | null} */ keys: null,
-  /** @type {Entry | null} the key whose details are open */ opened: null,
+  /** @type {OpenKey | null} the key whose details are open */ opened: null,
   /** @type {Versions | null} of that key */ versions: null,
   /** @type {Question | null} the action that waits for a confirmation */ question: null,
 
@@ -119,16 +120,16 @@ function distinguishNamesakes(rows) {
 }
 
 function mergeNodes() {
-  const peers = new Map(state.view?.peers.map((peer) => [peer.id, peer]))
+  const { view, network, unreachable } = state, peers = new Map(unreachable ? [] : view?.peers.map((peer) => [peer.id, peer]))
+  const override = network?.names.length === 0 ? 'stopped' : unreachable ? 'unknown' : '' // of what the viewed node last reported
   /** @type {Map<string, NodeRow>} */
   const rows = new Map()
-  for (const member of state.view?.members ?? []) {
-    rows.set(member.id, { id: member.id, name: member.name || member.id.slice(-6), status: member.status, member, peer: peers.get(member.id) })
+  for (const member of view?.members ?? []) {
+    rows.set(member.id, { id: member.id, name: member.name || member.id.slice(-6), status: override || member.status, member, peer: peers.get(member.id) })
   }
-  for (const process of state.network?.nodes ?? []) {
+  for (const process of network?.nodes ?? []) {
     const row = rows.get(process.id), stopped = process.state === 'killed' || process.state === 'paused'
-    const seen = state.unreachable ? 'unknown' : row?.status ?? 'unknown'
-    rows.set(process.id, { ...row, id: process.id, name: process.name, status: stopped ? process.state : seen, process })
+    rows.set(process.id, { ...row, id: process.id, name: process.name, status: stopped ? process.state : row?.status ?? 'unknown', process })
   }
   distinguishNamesakes([...rows.values()])
   state.nodes = [...rows.values()].sort((a, b) => naturally(a.name, b.name))
@@ -162,6 +163,13 @@ export function resetTopic() {
   update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, pinned: '' })
 }
 
+/** Forgets all that belongs to a testnet which another has replaced. */
+export function resetTestnet() {
+  resetTopic()
+  serial = 0
+  update({ view: null, network: null, nodes: [], keys: null, pages: [], filter: { ...state.filter, owner: '' }, log: [], marks: [] })
+}
+
 /** The handlers of the stream's events, by name. */
 export const handlers = {
   /** @param {View} view */
@@ -182,6 +190,7 @@ export const handlers = {
   /** @param {Network} network */
   testnet(network) {
     if (state.network) logFaults(state.network, network)
+    if (network.names.length === 0) state.agreement = null
     state.network = network
     mergeNodes()
   },

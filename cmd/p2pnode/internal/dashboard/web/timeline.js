@@ -1,9 +1,10 @@
 // The convergence timeline: the share of the nodes that agree, the time that each write took, and faults.
 
-import { duration } from './format.js'
-import { inOrder, timeTo } from './spread.js'
+import { preview } from './entry.js'
+import { clock, count, duration } from './format.js'
+import { hasLost, inOrder, timeTo } from './spread.js'
 import { nameOf, shownWrite, state, update, WINDOW } from './store.js'
-import { Drawing, html, line, Panel } from './widgets.js'
+import { Drawing, html, line, Panel, Picker } from './widgets.js'
 
 const LEFT = 50, RIGHT = 14, TOP = 22, BOTTOM = 22, GAP = 26 // margins in pixels
 const SLOWEST = 100_000 // milliseconds at the top of the logarithmic axis
@@ -34,6 +35,13 @@ function draw(width, height) {
   })
   const rule = (/** @type {number} */ y, /** @type {string} */ text) =>
     html`<path class="grid" d="M${LEFT} ${y}H${end}" /><text class="axis end" x=${LEFT - 7} y=${y + 4}>${text}</text>`
+  const dots = [...spread.writes.values()].filter((write) => write.at > now - span)
+    .map((write) => ({ write, left: x(write.at), top: yTime(timeTo(write, 1) ?? (hasLost(write) && write.successor?.at || now) - write.at) }))
+  const showNearest = (/** @type {MouseEvent} */ event) => { // the targets of close writes cover each other
+    const box = /** @type {SVGSVGElement} */ (/** @type {SVGElement} */ (event.currentTarget).ownerSVGElement).getBoundingClientRect()
+    const distance = (/** @type {typeof dots[0]} */ dot) => Math.hypot(box.x + dot.left - event.clientX, box.y + dot.top - event.clientY)
+    showWrite(dots.reduce((a, b) => distance(a) < distance(b) ? a : b).write.id)
+  }
   let free = 0 // where the last mark's label ends
   return html`
     ${[0, 0.5, 1].map((share) => rule(yShare(share), `${100 * share} %`))}
@@ -49,31 +57,44 @@ function draw(width, height) {
       return html`<g class="mark"><title>${label}</title><path d="M${x(at)} ${TOP - 5}V${bottom}" />
         ${fits && html`<text x=${start + wide / 2} y=${TOP - 9}>${text}</text>`}</g>`
     })}
-    ${[...spread.writes.values()].filter((write) => write.at > now - span).map((write) => {
-      const all = timeTo(write, 1), half = timeTo(write, 0.5), top = yTime(all ?? now - write.at)
+    ${dots.map(({ write, left, top }) => {
+      const all = timeTo(write, 1), half = timeTo(write, 0.5)
       return html`<g key=${write.id} class="write ${all === null ? 'open' : ''} ${write === shown ? 'shown' : ''}"
-          transform="translate(${x(write.at)})" onClick=${() => showWrite(write.id)}>
-        <title>${write.entry.key}: ${write.arrivals.size} of ${write.of} nodes${all === null ? '' : ` in ${duration(all)}`}</title>
+          transform="translate(${left})" onClick=${showNearest}>
+        <title>${write.entry.key}: ${hasLost(write) ? 'lost after it reached ' : ''}${write.arrivals.size} of ${write.of} nodes${
+          all === null ? '' : ` in ${duration(all)}`}</title>
         <path d="M0 ${bottom}V${top}" />${half !== null && html`<path class="half" d="M-4 ${yTime(half)}h8" />`}
         <circle cy=${top} r="4.5" /><circle class="target" cy=${top} r="11" />
       </g>`
     })}`
 }
 
+/**
+ * Describes what has become of a write.
+ * @param {import('./spread.js').Write} write
+ */
+function fate(write) {
+  if (write.successor) {
+    const { entry, lost } = write.successor
+    return html`<b>${lost ? 'lost to' : 'replaced by'} v${entry.version} by ${nameOf(entry.owner)}:</b> ${preview(entry)}`
+  }
+  const missing = write.complete ? [] : state.spread.live.filter((id) => !write.arrivals.has(id)), more = missing.length - MAX_NAMES
+  if (missing.length > 0) return `waiting for ${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  const order = inOrder(write), [lastID, last] = order[order.length - 1]
+  return order.length > 1 ? `last to hear: ${nameOf(lastID)} after ${last.exact ? '' : 'at most '}${duration(last.after)}` : 'no other live node'
+}
+
 /** @param {{write: import('./spread.js').Write}} props */
 function WriteDetails({ write }) {
-  const { entry, arrivals, of } = write, order = inOrder(write), missing = write.complete ? [] : state.spread.live.filter((id) => !arrivals.has(id))
-  const [lastID, last] = order[order.length - 1], bound = order.some(([, a]) => !a.exact) ? '≤ ' : ''
+  const { entry, arrivals, of } = write, bound = [...arrivals.values()].some((a) => !a.exact) ? '≤ ' : ''
   const time = (/** @type {number} */ share) => timeTo(write, share) === null ? '–' : bound + duration(timeTo(write, share))
   return html`<div id="write" class="write-details">
     <div class="what">
       <p><code>${entry.key}</code> ${entry.deleted ? 'deleted' : html`= <code>${entry.text ?? '(binary)'}</code>`}</p>
-      <p class="dim">v${entry.version} by ${nameOf(entry.owner)} · ${missing.length > 0
-        ? `waiting for ${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${missing.length > MAX_NAMES ? ', …' : ''}`
-        : order.length > 1 ? `last to hear: ${nameOf(lastID)} after ${last.exact ? '' : 'at most '}${duration(last.after)}` : 'no other live node'}</p>
+      <p class="dim">v${entry.version} by ${nameOf(entry.owner)} · ${fate(write)}</p>
     </div>
     <dl>
-      <div><dt>nodes</dt><dd class="reached">${arrivals.size}/${of}</dd></div>
+      <div><dt>${write.successor ? 'had it' : 'nodes'}</dt><dd class="reached">${arrivals.size}/${of}</dd></div>
       ${[0.5, 0.9, 1].map((share) => html`<div><dt>${100 * share} %</dt><dd>${time(share)}</dd></div>`)}
     </dl>
     <button type="button" onClick=${() => showWrite(write.id)}>Replay</button>
@@ -82,9 +103,13 @@ function WriteDetails({ write }) {
 
 export function Timeline() {
   const write = shownWrite()
-  const tools = state.pinned && html`<button type="button" onClick=${() => update({ pinned: '' })}>Follow the newest write</button>`
+  const options = [...state.spread.writes.values()] // oldest first, so that a new write moves no other
+    .map(({ id, at, entry }) => [id, `${clock(at)} ${entry.key.slice(0, 60)} v${entry.version} by ${nameOf(entry.owner)}`])
+  const tools = html`<${Picker} label="Write" value=${state.spread.writes.has(state.pinned) ? state.pinned : ''}
+    options=${[...options, ['', 'the newest write']]} onPick=${showWrite} />`
+  const { writes, total } = state.spread, cut = writes.size < total ? `; the latest ${writes.size} of ${count(total, 'write')}` : ''
   return html`<${Panel} id="timeline" title="Convergence" tools=${tools}
-      note=${state.agreement?.sample ? 'of this node and its neighbours' : 'since this page was opened'}>
+      note="${state.agreement?.sample ? 'of this node and its neighbours' : 'since this page was opened'}${cut}">
     <${Drawing} kind="timeline" label="Convergence over time" draw=${draw} />
     ${write ? html`<${WriteDetails} write=${write} />` : html`<p class="write-details dim">Set a key on any node to see it spread.</p>`}
   <//>`

@@ -1,9 +1,9 @@
 // The topics and their holders.
 
 import { bytes, count, naturally } from './format.js'
-import { select } from './server.js'
-import { currentTopic, nameOf, state } from './store.js'
-import { Badge, html, Panel, Table } from './widgets.js'
+import { report, request, select } from './server.js'
+import { currentTopic, nameOf, state, update } from './store.js'
+import { Badge, copy, field, html, Panel, Table } from './widgets.js'
 
 /** @param {Topic} topic */
 function holders(topic) {
@@ -13,17 +13,32 @@ function holders(topic) {
     ${alive}/${all.length} alive<//></summary>${names.join(', ')}</details>`
 }
 
+/**
+ * Copies what `p2pnode link` prints for a topic.
+ * @param {HTMLElement} button
+ * @param {string} topic
+ */
+async function copyLink(button, topic) {
+  /** @type {{value?: {link?: string, warning?: Failure, error?: Failure}, failure?: Failure}} */
+  const { value: { link = '', warning, error } = {}, failure = error } = await request(`link?${new URLSearchParams({ ...state.query, topic })}`)
+  if (failure) return report(`copy the link to ${topic}`, failure)
+  update({ failed: warning ? { ...warning, detail: `Warning about the link to ${topic}: ${warning.detail}` } : null })
+  await copy(button, link, link)
+}
+
 export function Topics() {
   const own = state.view?.status.topics.filter((t) => t.topic !== 'members') ?? []
-  const topics = state.view?.topics ?? own // a node of 0.1 lists only its own
+  const topics = state.view?.topics ?? own
   return html`<${Panel} id="topics" title="Topics" note=${state.view && `${count(topics.length, 'topic')}; the totals include p2pnode's internal keys`}>
-    <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders']} empty="Waiting for the node…">${topics.map((t) => {
+    <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders', 'Link']} empty="Waiting for the node…">${topics.map((t) => {
       const held = own.find(({ topic }) => topic === t.topic), shown = t.topic === currentTopic()
       return html`<tr key=${t.topic} aria-current=${shown}>
         <th scope="row" class="clip">${held ? html`<button type="button" class="link" onClick=${() => shown || select({ topic: t.topic })}>${t.topic}</button>` : t.topic}</th>
         <td>${held ? held.keys.toLocaleString('en') : html`<span class="dim">not joined</span>`}</td>
         <td class="wide">${held ? bytes(held.bytes) : '–'}</td>
         <td class="wrap">${holders(t)}</td>
+        <td>${held && html`<button type="button" class="link" aria-label="Copy the link to ${t.topic}"
+          onClick=${(/** @type {Event} */ e) => copyLink(field(e), t.topic)}>Copy</button>`}</td>
       </tr>`
     })}<//>
   <//>`

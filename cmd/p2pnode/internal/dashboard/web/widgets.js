@@ -1,5 +1,6 @@
 // What the panels share. Preact renders every string as text, so data from other nodes cannot become markup.
 
+import { sentence } from './format.js'
 import { act } from './server.js'
 import { state, update } from './store.js'
 import htm from './vendor/htm.module.js'
@@ -54,13 +55,14 @@ export function Table({ label, head, empty, children }) {
 }
 
 /**
- * A button that carries out an action. It keeps the focus while it is busy, which a disabled button would not.
- * @param {{action: string, fields?: {node?: string}, label?: string, children: Children}} props
+ * A button that carries out an action. It keeps the focus while it is busy or off, which a disabled button would not.
+ * @param {{action: string, fields?: {node?: string}, label?: string, off?: boolean, children: Children}} props
  */
-export function Action({ action, fields, label, children }) {
+export function Action({ action, fields, label, off = false, children }) {
   const busy = state.busy.has(`${action} ${fields?.node ?? ''}`.trim())
   return state.session?.write &&
-    html`<button type="button" aria-label=${label} aria-disabled=${busy} onClick=${() => act(action, fields)}>${children}</button>`
+    html`<button type="button" aria-label=${label} class=${off ? 'off' : ''} aria-disabled=${busy || off}
+      onClick=${() => off || act(action, fields)}>${children}</button>`
 }
 
 /** @param {{label: string, value: string, options: [value: string, text: string][], onPick: (value: string) => void}} props */
@@ -70,23 +72,34 @@ export function Picker({ label, value, options, onPick }) {
   </select>`
 }
 
+/**
+ * Copies a text, and marks the button that asked for it.
+ * @param {HTMLElement} button
+ * @param {string} text
+ * @param {string} instead what to show if the browser refuses
+ */
+export async function copy(button, text, instead) {
+  try {
+    await navigator.clipboard.writeText(text)
+    button.classList.add('copied')
+    setTimeout(() => button.classList.remove('copied'), 1500)
+  } catch {
+    update({ failed: { detail: 'The browser does not allow copying.', hint: instead } })
+  }
+}
+
 /** @param {{text: string, title?: string, children: Children}} props */
 export function Copy({ text, title = text, children }) {
-  const copy = async (/** @type {Event} */ e) => {
-    const button = field(e)
-    try {
-      await navigator.clipboard.writeText(text)
-      button.classList.add('copied')
-      setTimeout(() => button.classList.remove('copied'), 1500)
-    } catch {
-      update({ failed: { detail: 'The browser does not allow copying.', hint: title } })
-    }
-  }
-  return html`<button type="button" title=${title} onClick=${copy}>${children}</button>`
+  return html`<button type="button" title=${title} onClick=${(/** @type {Event} */ e) => copy(field(e), text, title)}>${children}</button>`
 }
 
 /** @param {{failure?: Failure}} props */
-export const Refusal = ({ failure }) => failure && html`<p class="notice bad" role="alert"><b>${failure.detail}</b> ${failure.hint}</p>`
+export const Refusal = ({ failure }) => failure &&
+  html`<p class="notice bad" role="alert">
+    <b>${sentence(failure.unknown ? `The outcome is unknown: ${failure.detail}` : failure.detail)}</b> ${sentence(failure.hint)}</p>`
+
+/** @param {{busy?: boolean}} props */
+export const Waiting = ({ busy }) => busy && html`<span class="dim waiting" role="status">Waiting for the node…</span>`
 
 /** @param {Event} event */
 export const field = (event) => /** @type {HTMLInputElement} */ (event.currentTarget)
@@ -104,10 +117,18 @@ export class Dialog extends Component {
     this.element.showModal()
   }
 
+  agreed = false
+
+  mayClose() {
+    return this.agreed ||= this.props.mayClose?.() ?? true
+  }
+
+  /** A browser lets a page refuse Escape only once in a row. After that the dialog closes, and has to be opened again. */
   render() {
-    const { title, kind, mayClose = () => true, onClose, children } = this.props
-    return html`<dialog class=${kind} aria-label=${title} onClose=${onClose} onCancel=${(/** @type {Event} */ e) => mayClose() || e.preventDefault()}>
-      <header><h2>${title}</h2><button type="button" onClick=${() => mayClose() && this.element.close()}>Close</button></header>
+    const { title, kind, onClose, children } = this.props
+    return html`<dialog class=${kind} aria-label=${title} onClose=${() => this.mayClose() ? onClose() : this.element.showModal()}
+        onCancel=${(/** @type {Event} */ e) => e.cancelable && !this.mayClose() && e.preventDefault()}>
+      <header><h2>${title}</h2><button type="button" onClick=${() => this.mayClose() && this.element.close()}>Close</button></header>
       ${children}
     </dialog>`
   }

@@ -1,10 +1,12 @@
 // The jobs, with their progress and workers.
 
 import { amount, count, duration, percent } from './format.js'
+import { Command, partOf } from './lists.js'
 import { nameOf, state, update } from './store.js'
 import { Badge, Bar, html, Panel, Table } from './widgets.js'
 
 const MAX_WORKERS = 24
+const MAX_INLINE = 3 // nonces among a job's figures; more get a table
 
 /**
  * Shows which parts of a job's range are reported, leased and open.
@@ -18,15 +20,15 @@ function CellMap({ job: { slots = [], range, total } }) {
 }
 
 /**
- * Lists the values that a job's program reported. They stay JSON text, because parsing would round large numbers.
+ * Lists a job's results. The values of a program stay JSON text, because parsing would round large numbers.
  * @param {{job: Job}} props
  */
-function Results({ job: { id, found, results } }) {
-  return found?.length ? html`<${Table} label="Results" head=${['Nonce', 'Value', 'Worker*']}>${found.map((f) => html`<tr>
-      <th scope="row">${f.nonce}</th><td class="wrap"><code>${f.value ?? '–'}</code></td><td class="wide clip">${nameOf(f.worker)}</td>
+function Results({ job: { id, found, results, exec } }) {
+  return found?.length ? html`<${Table} label="Results" head=${['Nonce', exec ? 'Value' : 'Hash', 'Worker*']}>${found.map((f) => html`<tr>
+      <th scope="row">${f.nonce}</th><td class="wrap"><code>${f.value ?? (exec ? '–' : f.hash)}</code></td><td class="wide clip">${nameOf(f.worker)}</td>
     </tr>`)}<//>
     ${results > found.length && html`<p class="dim">
-      These are the first ${found.length}. <code>p2pnode work show ${id.slice(0, 8)} --json</code> prints all of them.</p>`}` : null
+      These are the first ${found.length}. <${Command} words="work results ${id.slice(0, 8)}" /> prints all of them.</p>`}` : null
 }
 
 /** @param {{job: Job}} props */
@@ -35,6 +37,7 @@ function JobRow({ job }) {
   const running = job.state === 'running', team = job.team ?? [], name = job.name || job.id.slice(0, 8)
   const fastest = Math.max(1, ...team.map((w) => w.rate)), rejected = team.reduce((sum, w) => sum + Number(w.rejected), 0)
   const items = job.exec?.items ?? 0 // the outputs of a list are not among job.found
+  const tabled = job.exec || job.results > MAX_INLINE
   const figures = [
     items ? ['done', `${Number(job.done).toLocaleString('en')} of ${count(items, 'item')}`] : ['searched', percent(share(job.done))],
     ['failed', items && job.exec?.failed],
@@ -42,13 +45,13 @@ function JobRow({ job }) {
     ['time left', running && job.eta_seconds !== null && duration(1000 * job.eta_seconds)],
     ['repeated', Number(job.duplicates) > 0 && percent(share(job.duplicates))],
     ['rejected cells', rejected],
-    ['found', items ? '' : job.exec ? count(job.results, 'result') : job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
+    ['found', items ? '' : tabled ? count(job.results, 'result') : job.found?.map((f) => f.nonce).join(', ')],
   ]
   // Only the submitter can cancel a job. In a testnet the page can reach it.
   const submitter = state.nodes.find((n) => n.id === job.submitter && (n.process || n.member?.self))
   const mined = state.view?.miners?.some((m) => m.jobs?.includes(job.id)) // it ends with its miner
   const question = {
-    title: 'Cancel this job?', subject: name, detail: 'All workers will stop, and the job cannot be resumed.', verb: 'Cancel job',
+    title: 'Cancel this job?', subject: name, detail: "All workers will stop. The job keeps its results, and 'p2pnode work retry' continues it.", verb: 'Cancel job',
     action: 'cancel', fields: { job: job.id, node: submitter?.process?.name },
   }
   return html`<li class="job">
@@ -60,20 +63,22 @@ function JobRow({ job }) {
     </div>
     ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}
     ${job.slots && html`<${CellMap} job=${job} />`}
-    ${job.exec && html`<${Results} job=${job} />`}
-    ${items > 0 && html`<p class="dim"><code>p2pnode work results ${job.id.slice(0, 8)}</code> prints the outputs.</p>`}
+    ${tabled && html`<${Results} job=${job} />`}
+    ${items > 0 && html`<p class="dim"><${Command} words="work results ${job.id.slice(0, 8)}" /> prints the outputs.</p>`}
     ${job.exec?.error && html`<p><${Badge} status="error">failed on ${nameOf(job.exec.error_by)}<//> <code>${job.exec.error}</code></p>`}
     ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} · <span class="dim">${job.waiting.hint}</span></p>`}
     ${team.length > 0 && html`<ul class="team">${team.slice(0, MAX_WORKERS).map((w) => html`<li key=${w.id}>
       <b>${nameOf(w.id)}</b><${Bar} parts=${[['info', w.rate / fastest]]} />
       <span class="dim">${w.state === 'working' ? `${amount(w.rate)}/s` : w.state}, ${w.accepted} cells</span></li>`)}
-      ${team.length > MAX_WORKERS && html`<li class="dim">and ${team.length - MAX_WORKERS} more</li>`}</ul>`}
+      ${team.length > MAX_WORKERS && html`<li class="dim">
+        and ${team.length - MAX_WORKERS} more: <${Command} words="work workers ${job.id.slice(0, 8)}" /></li>`}</ul>`}
   </li>`
 }
 
 export function Jobs() {
-  const jobs = state.view?.jobs ?? []
-  return html`<${Panel} id="jobs" title="Work" note=${jobs.length === 0 && html`No jobs. <code>p2pnode work submit</code> shares one out among the nodes.`}>
+  const jobs = state.view?.jobs ?? [], { note, tools } = partOf('job', jobs.length, state.view?.job_count ?? 0, 'work ls')
+  return html`<${Panel} id="jobs" title="Work" tools=${tools}
+      note=${jobs.length > 0 ? note : html`No jobs. <code>p2pnode work submit</code> shares one out among the nodes.`}>
     ${jobs.length > 0 && html`<ul>${jobs.map((job) => html`<${JobRow} key=${job.id} job=${job} />`)}</ul>`}
   <//>`
 }

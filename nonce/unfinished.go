@@ -1,0 +1,108 @@
+package nonce
+
+// This file holds jobs that end before their range is searched: what they leave, how they are canceled, and how they continue.
+//
+// A submitter cancels a job with an outcome record, and keeps the definition. Every cell of such a job, as of a failed one, is either
+// searched or left.
+
+import (
+	"encoding/hex"
+	"slices"
+	"time"
+)
+
+// unfinished reports whether a job in this state has ended without reaching its goal.
+func (s State) unfinished() bool { return s == Failed || s == Canceled }
+
+// searched returns the cells that the workers or the outcome record show as done.
+func (j *job) searched() RangeSet { return j.done.Union(j.outcome.cells) }
+
+// left returns the other cells.
+func (j *job) left() RangeSet { return NewRangeSet(j.cells.run()).Subtract(j.searched()) }
+
+// describeLeft adds to p what the job has not searched.
+func (j *job) describeLeft(p *Progress) {
+	left := j.left()
+	p.LeftCells, p.Left = left.Len(), nil
+	if j.isList() {
+		return
+	}
+	for r := range left.Runs() {
+		p.Left = append(p.Left, Range{Start: j.cells.bound(r.Start), End: j.cells.bound(r.End)})
+	}
+}
+
+// withUnreached appends an output for each part of left that is not one of the failed cells. It does not modify its arguments.
+func withUnreached(failed []Output, left []Range) []Output {
+	var given []Range
+	for _, o := range failed {
+		given = append(given, o.Range)
+	}
+	outputs := slices.Clip(failed)
+	for r := range NewRangeSet(left...).Subtract(NewRangeSet(given...)).Runs() {
+		outputs = append(outputs, Output{Range: r, State: Running})
+	}
+	return outputs
+}
+
+// Cancel returns the pages of the outcome record with which the submitter cancels the defined job id. The result is nil if the record
+// would exceed its limits.
+func (b *Board) Cancel(id JobID, workers []Worker, now time.Time) [][]byte {
+	p, _ := b.Progress(id, workers, now)
+	p.State = Canceled
+	return b.jobs[id].look(ID{}, workers, now).outcomePages(p, false)
+}
+
+// keptAsCanceled reports whether a keeper has a record of j as canceled with at least done nonces. Such a record does not count while the
+// job is defined. A node that starts reads the keys of a departed submitter once more, and must not replace its record with what is left.
+func (j *job) keptAsCanceled(done uint64) bool {
+	for _, r := range j.workers {
+		if o := &r.outcome; o.state == Canceled && o.standalone() && o.done >= done {
+			return true
+		}
+	}
+	return false
+}
+
+// disguiseAsFailed makes release 0.7 read the record of a canceled job as that of a failed one, so that its workers stop. That takes a
+// failed cell in the head and, in an exec job, a page with a failed run, which is returned. Later releases ignore both.
+func (j *job) disguiseAsFailed(h *outcomeHead) (pages [][]byte) {
+	left := j.left()
+	if !h.failed.Empty() || left.Empty() {
+		return nil
+	}
+	if h.failed = left.lowest(1); j.program() == nil {
+		return nil
+	}
+	run := runJSON{Cell: decimal(left.runs[0].Start), Error: "the job was cancelled"}
+	return [][]byte{encode(outcomeRunsJSON{Worker: hex.EncodeToString(j.submitter[:]), Runs: []runJSON{run}, Canceled: true})}
+}
+
+// Retry returns the pages of the outcome record with which the submitter continues the defined job id, a canceled search or an
+// unfinished exec job. The record keeps the done cells, unless the job's workers were split. In an exec job it starts a new round, which
+// gives all other cells their full number of attempts.
+//
+// The result is nil if the record would exceed its limits. It is empty for a search that allows no partial record, and so continues
+// without any.
+func (b *Board) Retry(id JobID, workers []Worker, now time.Time) [][]byte {
+	j := b.jobs[id]
+	v := j.look(ID{}, workers, now)
+	h := outcomeHead{partial: true}
+	if j.program() != nil {
+		h.round = max(j.round, j.outcome.round) + 1
+	}
+	switch {
+	case j.program() == nil && !j.def.SavesProgress:
+		return [][]byte{}
+	case j.split():
+		return encodeSummed(h, nil)
+	}
+	h.done, h.waived = j.cells.numbers(j.searched()), j.proofKind() == ProofWaived
+	if j.program() != nil {
+		pages := v.programPages(&h)
+		return encodeSummed(h, pages)
+	}
+	found := j.found()
+	h.results = uint64(len(found))
+	return encodeSummed(h, append(resultPages(found), cellPages(j.searched())...))
+}
