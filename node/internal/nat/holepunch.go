@@ -103,6 +103,25 @@ func (s resettingStream) Close() error {
 	return s.Stream.Close()
 }
 
+// punchingHost ends a direct dial when the peer's last connection ends. All dials of a peer share their failures while any of them
+// runs, so a redial would not try the relay again until the direct one had timed out.
+type punchingHost struct{ host.Host }
+
+func (h punchingHost) Connect(ctx context.Context, info peer.AddrInfo) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	endIfDisconnected := func() {
+		if len(h.Network().ConnsToPeer(info.ID)) == 0 {
+			cancel()
+		}
+	}
+	notifee := &network.NotifyBundle{DisconnectedF: func(network.Network, network.Conn) { endIfDisconnected() }}
+	h.Network().Notify(notifee)
+	defer h.Network().StopNotify(notifee)
+	endIfDisconnected()
+	return h.Host.Connect(ctx, info)
+}
+
 // start starts the service if a public address is known and it is not yet running.
 func (p *holePuncher) start(h identifyHost, public func() []multiaddr.Multiaddr) {
 	p.mu.Lock()
@@ -113,7 +132,7 @@ func (p *holePuncher) start(h identifyHost, public func() []multiaddr.Multiaddr)
 	p.host, p.public = h, public
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: p.connected})
 	var err error
-	p.service, err = holepunch.NewService(resettingHost{h}, h.IDService(), public,
+	p.service, err = holepunch.NewService(punchingHost{resettingHost{h}}, h.IDService(), public,
 		holepunch.WithTracer(p), holepunch.WithAddrFilter(p), holepunch.DirectDialTimeout(punchTimeout))
 	if err != nil {
 		p.log.Warn("cannot start hole punching; connections stay relayed", "error", err)

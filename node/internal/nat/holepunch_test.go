@@ -1,6 +1,7 @@
 package nat
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -105,4 +106,37 @@ func TestSilentPeerDoesNotDelayClosingTheHolePuncher(t *testing.T) {
 	began := time.Now()
 	p.close()
 	require.Less(t, time.Since(began), holepunch.StreamTimeout/2)
+}
+
+// hangingHost is a host whose dials get no answer.
+type hangingHost struct {
+	host.Host
+	dialling chan struct{}
+}
+
+func (h hangingHost) Connect(ctx context.Context, _ peer.AddrInfo) error {
+	close(h.dialling)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestDirectDialEndsWithThePeersLastConnection(t *testing.T) {
+	var hosts [2]host.Host
+	for i := range hosts {
+		h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+		require.NoError(t, err)
+		defer h.Close()
+		hosts[i] = h
+	}
+	other := peer.AddrInfo{ID: hosts[1].ID(), Addrs: hosts[1].Addrs()}
+	require.NoError(t, hosts[0].Connect(t.Context(), other))
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	hanging, ended := hangingHost{hosts[0], make(chan struct{})}, make(chan error, 1)
+	go func() { ended <- punchingHost{hanging}.Connect(ctx, other) }()
+	<-hanging.dialling
+	require.Empty(t, ended, "the peer is still connected")
+	require.NoError(t, hosts[0].Network().ClosePeer(other.ID))
+	require.ErrorIs(t, <-ended, context.Canceled)
 }
