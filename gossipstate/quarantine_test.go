@@ -45,7 +45,7 @@ func TestOwnerForgottenTwiceIsQuarantinedAtTheLaterVersion(t *testing.T) {
 	q.Add(late)
 	q.Add(early)
 	require.Equal(t, []Forgotten{late}, q.All())
-	require.Empty(t, q.Expire(testStart.Add(quarantineFor)), "its time began anew")
+	require.Empty(t, q.Expire(testStart.Add(quarantineFor)), "its time began again")
 	require.Equal(t, []ID{{1}}, q.Expire(testStart.Add(quarantineFor+time.Hour)))
 	require.Zero(t, q.Len())
 }

@@ -50,7 +50,7 @@ func (n *Node) chooseState(key crypto.PrivKey, self peer.ID) (err error) {
 	switch {
 	case isForeign, errors.Is(err, admission.ErrOtherName):
 		former = n.findFormerState(self, func(*admission.Network) bool { return true })
-	case err == nil && !a.HasKeys(): // it has been started anew while its state was set aside
+	case err == nil && !a.HasKeys(): // the node has created an empty store while its state was set aside
 		former = n.findFormerState(self, func(f *admission.Network) bool { return f.HasKeys() && a.IsSame(f, self, peers) })
 	}
 	if !isForeign && former == "" {
