@@ -38,7 +38,6 @@ type connector struct {
 	table      *candidates
 	rule       *addrrank.Rule
 	dialing    int
-	interrupts map[peer.ID]context.CancelFunc // of the running dials
 	exchanging bool
 	eager      backoff // delay between exchanges while neighbours are missing
 	kept       []peer.ID
@@ -52,23 +51,21 @@ type connector struct {
 }
 
 type dialed struct {
-	id          peer.ID
-	ok          bool
-	interrupted bool // see interruptRedials
+	id peer.ID
+	ok bool
 }
 
 func newConnector(d *Discovery) *connector {
 	return &connector{
-		Discovery:  d,
-		rule:       &addrrank.Rule{Host: d.host, Trusted: d.cfg.Profile != WAN},
-		table:      newCandidates(d.host.ID(), d.cfg, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
-		eager:      backoff{first: eagerExchange, most: d.cfg.ExchangeInterval},
-		interrupts: map[peer.ID]context.CancelFunc{},
-		results:    make(chan dialed),
-		exchanges:  make(chan exchanged),
-		calls:      make(chan func()),
-		streams:    make(chan network.Stream),
-		ended:      make(chan struct{}),
+		Discovery: d,
+		rule:      &addrrank.Rule{Host: d.host, Trusted: d.cfg.Profile != WAN},
+		table:     newCandidates(d.host.ID(), d.cfg, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
+		eager:     backoff{first: eagerExchange, most: d.cfg.ExchangeInterval},
+		results:   make(chan dialed),
+		exchanges: make(chan exchanged),
+		calls:     make(chan func()),
+		streams:   make(chan network.Stream),
+		ended:     make(chan struct{}),
 	}
 }
 
@@ -139,7 +136,8 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			changed = c.handle(e)
 			news = changed && c.news(e)
 		case r := <-c.results:
-			c.dialEnded(ctx, r)
+			c.dialing--
+			c.table.dialed(r.id, r.ok, c.speaks(r.id), time.Now())
 		case e := <-c.exchanges:
 			exchange.Reset(c.exchangeDone(e))
 		case <-exchange.C:
@@ -272,7 +270,6 @@ func (c *connector) handle(e any) bool {
 	case event.EvtLocalAddressesUpdated:
 		if slices.ContainsFunc(e.Current, func(a event.UpdatedAddress) bool { return a.Action == event.Added }) {
 			c.table.retrySoon(time.Now())
-			c.interruptRedials()
 		}
 	case event.EvtPeerProtocolsUpdated:
 		return c.meet(e.Peer)
@@ -327,47 +324,17 @@ func (c *connector) dial(ctx context.Context, infos []peer.AddrInfo) {
 	for _, info := range infos {
 		c.dialing++
 		info.Addrs = c.dialable(info.ID)
-		attempt, interrupt := context.WithCancel(ctx)
-		c.interrupts[info.ID] = interrupt
 		c.wg.Go(func() {
-			defer interrupt()
-			err := c.connect(attempt, info)
+			err := c.connect(ctx, info)
 			if ctx.Err() != nil {
 				return
 			}
-			result := dialed{id: info.ID, ok: err == nil, interrupted: err != nil && attempt.Err() != nil}
-			if !result.interrupted {
-				c.count.dialed(err)
-			}
+			c.count.dialed(err)
 			select {
-			case c.results <- result:
+			case c.results <- dialed{info.ID, err == nil}:
 			case <-ctx.Done():
 			}
 		})
-	}
-}
-
-// dialEnded records the outcome of a dial, or starts it again if it was interrupted.
-func (c *connector) dialEnded(ctx context.Context, r dialed) {
-	c.dialing--
-	delete(c.interrupts, r.id)
-	if r.interrupted && c.table.byPeer[r.id] != nil {
-		c.dial(ctx, []peer.AddrInfo{{ID: r.id}})
-		return
-	}
-	c.table.dialed(r.id, r.ok, c.speaks(r.id), time.Now())
-}
-
-// interruptRedials makes a node that has lost all its neighbours dial them again, because it has a new address. libp2p tries each address
-// once in a dial. So a dial that began without a route would wait for its slowest address, while the others declare this node dead.
-func (c *connector) interruptRedials() {
-	if c.count.neighbours.Load() > 0 {
-		return
-	}
-	for id, interrupt := range c.interrupts {
-		if known := c.table.byPeer[id]; known != nil && !known.lostAt.IsZero() {
-			interrupt()
-		}
 	}
 }
 

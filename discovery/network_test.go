@@ -12,7 +12,6 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/crypto"
-	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/metrics"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -384,32 +383,5 @@ func TestLastNeighbourIsRedialledWithoutBackoffAfterOneShortConnection(t *testin
 		time.Sleep(time.Second)
 		require.NoError(t, c.nodes[1].Network().ClosePeer(c.nodes[0].ID()))
 		within(t, yield, "the nodes reconnected", func() bool { return connected(c.nodes, 1) })
-	})
-}
-
-// A laptop redials its neighbour while it is between two networks. That dial would have to time out first.
-func TestRedialStartsAgainWhenTheNodeGetsAnAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.start(2)
-		time.Sleep(time.Minute)
-		apart := func(ip net.IP) int { return int(ip[len(ip)-1]) }
-		c.split.Store(&apart)
-		for i, n := range c.nodes {
-			other := c.nodes[1-i].ID()
-			n.found.dht.Load().dht.RoutingTable().RemovePeer(other) // a lookup would share the dial, and keep it running
-			require.NoError(t, n.Network().ClosePeer(other))
-		}
-		time.Sleep(3500 * time.Millisecond) // both dials are now between two retransmissions
-
-		c.split.Store(nil)
-		laptop := c.nodes[0]
-		emitter, err := laptop.EventBus().Emitter(new(event.EvtLocalAddressesUpdated))
-		require.NoError(t, err)
-		defer emitter.Close()
-		added := event.UpdatedAddress{Address: laptop.Addrs()[0], Action: event.Added}
-		require.NoError(t, emitter.Emit(event.EvtLocalAddressesUpdated{Diffs: true, Current: []event.UpdatedAddress{added}}))
-		time.Sleep(200 * time.Millisecond)
-		require.True(t, connected(c.nodes, 1))
 	})
 }

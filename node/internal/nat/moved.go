@@ -67,6 +67,9 @@ func (r *Manager) followInterfaces(ctx context.Context, changed <-chan struct{})
 				_ = c.(network.Conn).Close() // the connection is unusable even on error
 			}
 		}
+		if hasNew(added, knownAdded) {
+			r.redialing.restartDials()
+		}
 		if len(added) > 0 {
 			r.relays.retryNow()
 		}
@@ -75,6 +78,16 @@ func (r *Manager) followInterfaces(ctx context.Context, changed <-chan struct{})
 		}
 		knownAdded, knownRemoved = added, removed
 	}
+}
+
+// hasNew reports whether the machine has gained any address in added since known was current.
+func hasNew(added, known map[string]time.Time) bool {
+	for addr, since := range added {
+		if !known[addr].Equal(since) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *Manager) pingDialled(ctx context.Context) {

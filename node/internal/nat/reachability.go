@@ -68,6 +68,7 @@ type Manager struct {
 	punches *holePuncher
 
 	host       atomic.Pointer[confirmingHost] // nil until Attach
+	redialing  *redialingHost                 // wraps host
 	events     event.Subscription
 	emitter    event.Emitter
 	portMapper atomic.Pointer[portMapper] // nil if port mapping is disabled
@@ -139,9 +140,14 @@ func (r *Manager) Attach(h host.Host) (err error) {
 		return fmt.Errorf("reachability: %w", err)
 	}
 	r.host.Store(&c)
+	r.redialing = newRedialingHost(c)
 	r.relays.host = h
 	return nil
 }
+
+// Host returns the attached host, wrapped so that its dials start again when the machine gets a new address. All of a node's
+// dials must go through it.
+func (r *Manager) Host() host.Host { return r.redialing }
 
 // Run processes the host's events until ctx is done. Attach must have been called.
 func (r *Manager) Run(ctx context.Context) error {
