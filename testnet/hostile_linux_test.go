@@ -61,7 +61,8 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 	}
 	lasts, err := time.ParseDuration(text)
 	require.NoError(t, err)
-	t.Run("outside", func(t *testing.T) { fromOutside(t).endure(lasts) })
+	t.Run("defaults", func(t *testing.T) { fromOutside(t, keepKeys).endure(lasts) })
+	t.Run("outside", func(t *testing.T) { fromOutside(t, dropKeys).endure(lasts) })
 	t.Run("inside", func(t *testing.T) { fromInside(t).endure(lasts) })
 	t.Run("trusted", func(t *testing.T) { inTrustedNetwork(t).endure(lasts) })
 	t.Run("readers", func(t *testing.T) { floodWithReaders(t, lasts) })
@@ -76,15 +77,38 @@ type besieged struct {
 	// A trusted network keeps the attackers' shared keys, and their other state for half an hour, so its memory does not return.
 	// TestTrustedNetworkKeepsMembersForABackgroundPeriod in package replica checks in virtual time what it forgets.
 	trusted bool
+	keys    absentKeys
+}
+
+// absentKeys is what an open wan network does with the shared keys of absent writers: the value of state.keep.
+type absentKeys bool
+
+const (
+	// keepKeys is the default. The attackers' shared keys stay like any others, within the memory budget, and so do their writers.
+	keepKeys absentKeys = true
+	// dropKeys selects time limits, with which nothing of an attack may stay.
+	dropKeys absentKeys = false
+)
+
+// upOpenWAN starts an open wan network with a node on each host.
+func upOpenWAN(t *testing.T, hosts *lab.Lab, keys absentKeys) labNet {
+	t.Helper()
+	flags := []string{"--profile", node.ProfileWAN}
+	if keys == dropKeys {
+		config := filepath.Join(t.TempDir(), "config.toml")
+		require.NoError(t, writeFile(config, []byte("state.keep = false\n")))
+		flags = append(flags, "--config", config)
+	}
+	return upLab(t, hosts, func(int) []string { return flags })
 }
 
 // fromOutside starts nodes on a lab's public network, with an attacker site in each of two other networks.
-func fromOutside(t *testing.T) besieged {
+func fromOutside(t *testing.T, keys absentKeys) besieged {
 	t.Helper()
-	n := upLANOf(t, node.ProfileWAN, hostileNodes)
+	n := upOpenWAN(t, newLab(t, hostileNodes), keys)
 	p, err := n.l.load()
 	require.NoError(t, err)
-	b := besieged{testNet: n.testNet}
+	b := besieged{testNet: n.testNet, keys: keys}
 	for i := range p.Nodes {
 		b.addrs = append(b.addrs, n.addrs(p, i)...)
 	}
@@ -107,10 +131,10 @@ func fromInside(t *testing.T) besieged {
 		t.Skip(err)
 	}
 	require.NoError(t, err)
-	n := upLab(t, hosts, func(int) []string { return []string{"--profile", node.ProfileWAN} })
+	n := upOpenWAN(t, hosts, dropKeys)
 	p, err := n.l.load()
 	require.NoError(t, err)
-	b := besieged{testNet: n.testNet}
+	b := besieged{testNet: n.testNet, keys: dropKeys}
 	b.sites = append(b.sites, func(cmd *exec.Cmd) error { return hosts.Start(first, cmd) })
 	for i := range p.Nodes {
 		b.addrs = append(b.addrs, labAddrs(hosts.OwnAddr(i), p.Nodes[i].ID)...)
@@ -200,7 +224,9 @@ func (n besieged) endure(lasts time.Duration) {
 		return
 	}
 	memory.limited(hostileGrowth, lasts)
-	memory.back(own, lasts+hostileAfter)
+	if n.keys == dropKeys {
+		memory.back(own, lasts+hostileAfter)
+	}
 }
 
 func median[T cmp.Ordered](all []T) T { return slices.Sorted(slices.Values(all))[len(all)/2] }

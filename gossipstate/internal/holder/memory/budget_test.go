@@ -127,6 +127,15 @@ func TestWhenSilentOwnersAreEvicted(t *testing.T) {
 	}
 }
 
+func TestSilentOwnerThatStaysForItsKeysDoesNotKeepOtherSilentOwners(t *testing.T) {
+	b := newBudget(t, Config{Limit: 256 << 10}, liveness.DefaultConfig())
+	b.irreplaceable = wire.ID{1}
+	b.addMember(b.irreplaceable, 0, 60_000)
+	b.addMember(wire.ID{2}, 0, 30_000)
+
+	require.Equal(t, []wire.ID{{2}}, b.SilentOwners(start, start.Add(time.Hour)))
+}
+
 // Relays pass on the last beats of a flood minutes after it has ended.
 func TestLateRelayedBeatDoesNotPostponeEviction(t *testing.T) {
 	const lived, delay = 10 * time.Minute, 4 * time.Minute

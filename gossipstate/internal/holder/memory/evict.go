@@ -67,9 +67,9 @@ func (m *Budget) Reserve(name string, d *gossipstate.Digest, now time.Time) (evi
 // SilentOwners returns the silent owners to evict. An owner is silent if it has not been heard for longer than it was seen alive.
 // Without this, a flood of owners would stay for Liveness.ForgetAfter after it has ended.
 //
-// Silent owners are evicted as far as they take more memory than all others, and more than 1/silentFraction of the budget. After an
-// eviction, all silent owners of the same flood are evicted too, because nodes that keep different ones would never converge.
-// began is when this node started.
+// Silent owners are evicted as far as they take more memory than the owners that are not silent, and more than 1/silentFraction of
+// the budget. Those on which shared keys depend stay, and count on neither side. After an eviction, all silent owners of the same
+// flood are evicted too, because nodes that keep different ones would never converge. began is when this node started.
 func (m *Budget) SilentOwners(began, now time.Time) []wire.ID {
 	period := m.node.Table.Period()
 	if members := m.members().Items.Len(); !m.Trusted && members > silenceMembers {
@@ -84,10 +84,11 @@ func (m *Budget) SilentOwners(began, now time.Time) []wire.ID {
 		unheard = min(unheard, now.Sub(began)) // this node was not listening before its start
 		// The time that the last beat spent in relays' queues was silence, not life.
 		delay := min(m.node.Table.RelayDelay(owner), lived, maxRelayDelay)
-		return unheard > max(minSilence, period) && unheard+delay > lived-delay && !m.node.Irreplaceable(owner)
+		return unheard > max(minSilence, period) && unheard+delay > lived-delay
 	})
-	taken := totalFootprint(silent)
-	evict := m.free(silent, taken-max(m.Footprint()-taken, m.Limit/silentFraction), now)
+	active := m.Footprint() - totalFootprint(silent)
+	silent = slices.DeleteFunc(silent, func(c candidate) bool { return m.node.Irreplaceable(c.owner) })
+	evict := m.free(silent, totalFootprint(silent)-max(active, m.Limit/silentFraction), now)
 	for _, c := range silent[len(evict):] {
 		if m.flood.includes(&c) {
 			evict = append(evict, c.owner)
