@@ -2,8 +2,8 @@
 //
 // AutoNAT v2 tests only the addresses that a host detected itself. This protocol also tests configured addresses, and
 // reports why each dial failed. The responder sends two JSON values: a greeting immediately, and then the results. It
-// dials only addresses that the requester advertises to every peer anyway, or is connected from, so the protocol does
-// not help to reach a third party.
+// dials only addresses that the requester advertises to every peer anyway, and the IP address that it is connected from, so the
+// protocol does not help to reach a third party.
 package dialback
 
 import (
@@ -126,7 +126,9 @@ func (d *Service) Serve(s network.Stream) {
 			gater = safeGater{remote: remote}
 		}
 		d.awaitAddrs(requester)
-		target := peer.AddrInfo{ID: requester, Addrs: withObserved(d.AdvertisedBy(requester, remote), remote)}
+		dialled := d.AdvertisedBy(requester, remote)
+		dialled = append(dialled, maybeForwarded(d.host.Peerstore().Addrs(requester), remote)...)
+		target := peer.AddrInfo{ID: requester, Addrs: dialled[:min(len(dialled), maxAddrs)]}
 		err = answer.Encode(DialEach(ctx, gater, []peer.AddrInfo{target}))
 	}
 	if err != nil {
@@ -154,16 +156,26 @@ func (d *Service) AdvertisedBy(id peer.ID, remote multiaddr.Multiaddr) []multiad
 	return addrs[:min(len(addrs), maxAddrs)]
 }
 
-// withObserved adds the address from which a peer is connected, if it advertises none with that IP address. A
-// dial from another port succeeds there only if a NAT forwards it.
-func withObserved(advertised []multiaddr.Multiaddr, remote multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	if len(advertised) == maxAddrs || addrs.IsCircuit(remote) || manet.IsIPLoopback(remote) {
-		return advertised
+// maybeForwarded returns the addresses at which a NAT may forward connections to a peer that is connected from remote, and
+// advertises no address with that IP address. The first is remote itself. The others have the ports that the peer advertises,
+// because a NAT can forward a port and still give outbound connections another one.
+func maybeForwarded(advertised []multiaddr.Multiaddr, remote multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	if addrs.IsCircuit(remote) || manet.IsIPLoopback(remote) {
+		return nil
 	}
-	if slices.ContainsFunc(advertised, func(a multiaddr.Multiaddr) bool { return a[0].Equal(&remote[0]) }) {
-		return advertised
+	var others []multiaddr.Multiaddr
+	for _, addr := range advertised {
+		if len(addr) == 0 || !addrs.KnownTransport(addr[1:]) {
+			continue
+		}
+		if addr[0].Equal(&remote[0]) {
+			return nil
+		}
+		if outside := slices.Concat(remote[:1], addr[1:]); !outside.Equal(remote) {
+			others = append(others, outside)
+		}
 	}
-	return append(advertised, remote)
+	return append([]multiaddr.Multiaddr{remote}, multiaddr.Unique(others)...)
 }
 
 // safe filters a peer's advertised addresses down to public ones and those on the same IP address as remote. Any other

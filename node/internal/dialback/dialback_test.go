@@ -40,6 +40,20 @@ func TestDialbackCannotBeUsedToScanPrivateAddresses(t *testing.T) {
 	require.Equal(t, parse(public, loopback), safe(told, multiaddr.StringCast("/ip4/127.0.0.1/tcp/5")))
 }
 
+// A container's host forwards port 4747, and gives the container's outbound connections a random port.
+func TestForwardedPortIsDialledWhateverTheSourcePort(t *testing.T) {
+	parse := func(all ...string) []multiaddr.Multiaddr { return addrs.MustParse(all) }
+	const relayed = "/ip4/10.2.0.2/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"
+	const random, quic, tcp = "/ip4/10.2.0.2/udp/51234/quic-v1", "/ip4/10.2.0.2/udp/4747/quic-v1", "/ip4/10.2.0.2/tcp/4747"
+	inside := parse("/ip4/172.17.0.2/udp/4747/quic-v1", "/ip4/172.17.0.2/tcp/4747", "/ip6/fd00::2/tcp/4747", relayed)
+
+	require.ElementsMatch(t, parse(random, quic, tcp), maybeForwarded(inside, multiaddr.StringCast(random)))
+	require.Equal(t, parse(quic, tcp), maybeForwarded(inside, multiaddr.StringCast(quic)))
+	require.Empty(t, maybeForwarded(append(inside, parse(tcp)...), multiaddr.StringCast(random)), "it advertises that IP address")
+	require.Empty(t, maybeForwarded(inside, multiaddr.StringCast(relayed)), "that is the relay's address")
+	require.Empty(t, maybeForwarded(inside, multiaddr.StringCast("/ip4/127.0.0.1/tcp/5")), "that is this machine")
+}
+
 func TestDialbacksAreLimitedPerPeerAndInTotal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d limiter
