@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,15 +48,21 @@ func TestPeerThatDialsAStartingNodeSeesAllItsProtocols(t *testing.T) {
 func TestListenerThatRefusesItsStreamsLosesItsConnection(t *testing.T) {
 	t.Parallel()
 	n, h := start(t, localConfig(t, "node")), stockHost(t)
-	var streams atomic.Int32
+	var mu sync.Mutex
+	streams := map[network.Conn]int{} // a dial over QUIC and TCP can yield two connections
 	h.SetStreamHandler(pubsub.GossipSubID_v11, func(s network.Stream) {
-		streams.Add(1)
+		mu.Lock()
+		streams[s.Conn()]++
+		mu.Unlock()
 		_, _ = s.Read(make([]byte, 1))
 		_ = s.Reset()
 	})
 	n.accept(t, h)
 	require.Eventually(t, func() bool { return len(h.Network().Conns()) == 0 }, time.Minute, 10*time.Millisecond)
-	require.EqualValues(t, 4, streams.Load(), "rust-libp2p would ignore a fifth")
+	mu.Lock()
+	defer mu.Unlock()
+	require.NotEmpty(t, streams)
+	require.Equal(t, 4, slices.Max(slices.Collect(maps.Values(streams))), "rust-libp2p would ignore a fifth on one connection")
 }
 
 func TestMemberThatLacksAPublishedTopicSaysSo(t *testing.T) {
