@@ -51,8 +51,9 @@ func systemResolver() network.MultiaddrDNSResolver {
 	return swarm.ResolverFromMaDNS{Resolver: madns.DefaultResolver}
 }
 
-// clearBackoff lets the swarm dial p again at once.
-func clearBackoff(h host.Host, p peer.ID) {
+// ClearBackoff lets h dial p again at once. After a failed dial, libp2p refuses the same address for up to five minutes, which hides
+// a peer that has just come back. The caller must limit its own rate of attempts.
+func ClearBackoff(h host.Host, p peer.ID) {
 	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
 		s.Backoff().Clear(p)
 	}
@@ -63,7 +64,7 @@ func dial(ctx context.Context, h host.Host, names network.MultiaddrDNSResolver, 
 	addrs := resolve(ctx, names, info)
 	var err error = errNoRecords
 	if dialable := addrs.dialable(); len(dialable) > 0 {
-		clearBackoff(h, info.ID)
+		ClearBackoff(h, info.ID)
 		err = h.Connect(ctx, peer.AddrInfo{ID: info.ID, Addrs: dialable})
 	}
 	if err == nil {

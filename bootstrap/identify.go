@@ -157,7 +157,7 @@ func presentedID(ctx context.Context, h host.Host, addr ma.Multiaddr) (peer.ID, 
 	}
 	h.Peerstore().AddAddr(random, addr, peerstore.TempAddrTTL)
 	defer h.Peerstore().ClearAddrs(random)
-	defer clearBackoff(h, random)
+	defer ClearBackoff(h, random)
 	_, err = h.Network().DialPeer(ctx, random) // always fails, because no peer has the key
 	if mismatch := (sec.ErrPeerIDMismatch{}); errors.As(err, &mismatch) {
 		return mismatch.Actual, nil

@@ -114,7 +114,7 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 		return nil
 	}
 	t.name.setAnswered()
-	clearBackoff(d.host, e.ID)
+	ClearBackoff(d.host, e.ID)
 	if err := d.host.Connect(ctx, e.AddrInfo); err != nil {
 		return err
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
@@ -350,9 +350,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 			}
 		}
 	}
-	if s, ok := c.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		s.Backoff().Clear(info.ID) // the table has its own backoff
-	}
+	bootstrap.ClearBackoff(c.host, info.ID) // the table has its own backoff
 	return c.host.Connect(ctx, info)
 }
 

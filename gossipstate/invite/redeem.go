@@ -16,7 +16,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
 	madns "github.com/multiformats/go-multiaddr-dns"
 	"github.com/multiformats/go-multistream"
@@ -153,9 +152,7 @@ func (t Token) explain(a Answer) error {
 // ask uses the host's network directly, because a host behind a gate opens no stream to a peer that it does not know as a member.
 func (t Token) ask(ctx context.Context, h host.Host, p peer.AddrInfo, r Request) (Answer, error) {
 	h.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
-	if s, ok := h.Network().(*swarm.Swarm); ok {
-		s.Backoff().Clear(p.ID) // Redeem has its own backoff
-	}
+	bootstrap.ClearBackoff(h, p.ID) // Redeem has its own backoff
 	stream, err := h.Network().NewStream(network.WithAllowLimitedConn(ctx, "join"), p.ID)
 	if err != nil {
 		return Away, err

@@ -11,9 +11,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
@@ -48,9 +48,7 @@ func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
 	if err := r.do(ctx, func(t *loop) { p = t.dialTarget(member) }); err != nil {
 		return err
 	}
-	if sw, ok := r.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		sw.Backoff().Clear(p) // it would hide a member that has just come back
-	}
+	bootstrap.ClearBackoff(r.host, p)
 	ctx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
 	defer cancel()
 	return r.host.Connect(ctx, peer.AddrInfo{ID: p})

@@ -10,7 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 // errRestarted is the cause with which restartDials cancels a dial.
@@ -107,9 +108,7 @@ func (h *redialingHost) restartDials() {
 	}
 	h.mu.Unlock()
 	previous.running.Wait()
-	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		for _, p := range h.Peerstore().PeersWithAddrs() {
-			s.Backoff().Clear(p)
-		}
+	for _, p := range h.Peerstore().PeersWithAddrs() {
+		bootstrap.ClearBackoff(h, p)
 	}
 }

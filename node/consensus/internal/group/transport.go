@@ -16,10 +16,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 const (
@@ -131,9 +132,7 @@ func (v *voter) maintain(ctx context.Context, p peer.ID, l *link) {
 
 // redial opens a stream regardless of libp2p's dial backoff, which grows to minutes. The caller must pace its attempts.
 func (g *Group) redial(ctx context.Context, p peer.ID, id protocol.ID) (network.Stream, error) {
-	if s, ok := g.replica.Host().Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		s.Backoff().Clear(p)
-	}
+	bootstrap.ClearBackoff(g.replica.Host(), p)
 	return g.replica.Stream(ctx, p, id)
 }
 
