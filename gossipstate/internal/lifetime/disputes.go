@@ -83,7 +83,7 @@ func beatsNewer(r, shown gossipstate.Record) bool {
 func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time) {
 	e.now = now
 	t, owner := e.topics[name], u.Digest.Owner
-	if !e.cfg.Trusted || t == e.members {
+	if !e.cfg.KeepsKeys || t == e.members {
 		return
 	}
 	held, _, _ := t.state.Digest(owner)

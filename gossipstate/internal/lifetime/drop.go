@@ -14,7 +14,7 @@ import (
 //
 //  1. Node A writes key k, and B copies it.
 //  2. An authority retires A, and B receives the new access list. (B may also forget A because it is silent.)
-//  3. B drops A's copy. In a trusted network it pins k for adoption, and keeps a mark of the copy's version. The type
+//  3. B drops A's copy. Without time limits it pins k for adoption, and keeps a mark of the copy's version. The type
 //     fate lists the alternatives, such as keeping only deletions.
 //  4. C, which has yet to receive the list, offers A's copy again. B refuses it.
 
@@ -159,7 +159,7 @@ func fateUnder(list *gossipstate.Access, owner wire.ID) fate {
 
 // dropOwner drops the copies of owner on all topics except members; see Gone.
 func (e *Engine) dropOwner(owner wire.ID, cause Cause, f fate) {
-	if e.cfg.Trusted && !e.cfg.Follower {
+	if e.cfg.KeepsKeys && !e.cfg.Follower {
 		e.inheritReleases(owner)
 	}
 	for _, t := range e.sorted {
@@ -180,7 +180,7 @@ func (e *Engine) DropMember(g Gone) {
 func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	_, held := t.state.Item(owner)
 	var entries []gossipstate.Record
-	if t.cfg.Trusted {
+	if t.cfg.KeepsKeys {
 		entries = t.sharedEntries(owner)
 	}
 	keeps := func(r gossipstate.Record) bool {
@@ -200,7 +200,7 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	if t.access != nil && t != t.members {
 		t.copies.Drop(owner, result.Events, t.now)
 	}
-	if !t.cfg.Trusted || t == t.members {
+	if !t.cfg.KeepsKeys || t == t.members {
 		return
 	}
 	kind := orphaned
@@ -244,7 +244,7 @@ func (e *Engine) Evict(owner wire.ID, now time.Time) {
 // Dismiss forgets an owner at an operator's request, together with the values that only it holds.
 func (e *Engine) Dismiss(owner wire.ID, now time.Time) {
 	e.now = now
-	if e.cfg.Trusted {
+	if e.cfg.KeepsKeys {
 		e.custody.record(e.releases(owner))
 	}
 	e.forget(owner, now, Dismissed)

@@ -36,7 +36,7 @@ type refusedCopy struct {
 // refusesObsolete reports whether u, or an earlier part of it, has an obsolete write.
 func (t *topic) refusesObsolete(u *wire.Update, from wire.ID) bool {
 	d := &u.Digest
-	if held, _, ok := t.state.Digest(d.Owner); !t.cfg.Trusted || t == t.members || (ok && d.Compare(&held) <= 0) {
+	if held, _, ok := t.state.Digest(d.Owner); !t.cfg.KeepsKeys || t == t.members || (ok && d.Compare(&held) <= 0) {
 		return false
 	}
 	found, c := t.obsoleteIn(u), t.refused[d.Owner]

@@ -56,7 +56,7 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 		case t.mayWithdraw(key, b.since, space):
 			mutations = append(mutations, keeper.End(t.state.GetOwned(t.cfg.Self, key), origin.Freed, t.marksEnd(key)))
 			w.retry = append(w.retry, key) // the commit may fail
-		case t.cfg.Trusted || !t.state.Get(key).Live():
+		case t.cfg.KeepsKeys || !t.state.Get(key).Live():
 			w.add(b.since, t.state.Get(key))
 		}
 	}
@@ -128,8 +128,8 @@ func (w *waiting) add(since time.Time, successor gossipstate.Record) {
 func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	successor := t.state.Get(key)
 	switch {
-	case !t.cfg.Trusted && successor.Live():
-		// Nothing is pinned in an open network, and the successor goes when its owner is forgotten. This value then shows again.
+	case !t.cfg.KeepsKeys && successor.Live():
+		// Nothing is pinned with time limits, and the successor goes when its owner is forgotten. This value then shows again.
 		return t.nearlyFull(t.cfg.Self, space.Quota)
 	case t.pins.active.get(key).hasDispute():
 		return false // the successor may be withdrawn instead

@@ -103,7 +103,7 @@ func (e *Engine) Remembers(owner wire.ID) bool {
 // the update came with a beat from after the owner was forgotten, the quarantine is lifted.
 func (e *Engine) refusalOfForgotten(t *topic, d *wire.Digest, a Arrival) string {
 	heard, old := e.now.Add(-a.Age), a.Age > e.cfg.ForgetAfter
-	readsNotices := e.cfg.Trusted || e.cfg.Follower
+	readsNotices := e.cfg.KeepsKeys || e.cfg.Follower
 	_, quarantined := e.Quarantine().Get(d.Owner)
 	switch {
 	case !old && !quarantined:

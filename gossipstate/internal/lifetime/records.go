@@ -57,7 +57,7 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	t.droppedTime.value, _ = binary.Uvarint(dropped)
 	errClock := t.loadDroppedClocks(read)
 	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
-	if e.cfg.Trusted {
+	if e.cfg.KeepsKeys {
 		t.resumeDisputes()
 	}
 	t.loadOwn()
@@ -168,7 +168,7 @@ func (t *topic) protectSuccessors(old, list *gossipstate.Access) {
 // protect stores the entry that readers see under key, because a change of this node ends or hides its predecessor.
 // That change is stored at once, and the successor or the pin only with the next batch.
 func (t *topic) protect(key string) {
-	if !t.cfg.Trusted {
+	if !t.cfg.KeepsKeys {
 		return
 	}
 	t.pins.changed, t.mustSave = true, true

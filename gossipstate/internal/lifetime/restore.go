@@ -133,9 +133,9 @@ type BackupTarget struct {
 	State, Members *gossipstate.State
 	Life           *Engine
 	Access         *gossipstate.Access // nil without authorities
-	Trusted        bool
-	Now            uint64 // unix ms
-	Overwrite      bool   // the backup's values replace later values and deletions
+	Trusted        bool                // other members' release notices are believed
+	Now            uint64              // unix ms
+	Overwrite      bool                // the backup's values replace later values and deletions
 }
 
 // BackupOutcome is what a restore does with one key.

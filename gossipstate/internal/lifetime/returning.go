@@ -11,7 +11,7 @@ import (
 
 // This file decides which of its own shared keys a node gives up when it returns: those that other nodes may have
 // deleted without keeping a tombstone for it. That is needed only if this node or other members do not review.
-// For example, in an open network:
+// For example, with time limits:
 //
 //  1. Node A writes key k, and is switched off for longer than ForgetAfter.
 //  2. B deletes k. It forgets A, and later drops the tombstone.
@@ -51,15 +51,15 @@ func coveredVersion(d *wire.Digest, n keeper.Notice) wire.Version {
 }
 
 // ForgottenUpTo returns the version up to which this node must give up the shared keys of its state with digest d,
-// because peers have forgotten it. In a trusted network only a release notice shows that, since other peers may never
+// because peers have forgotten it. Without time limits only a release notice shows that, since other peers may never
 // have held the topic.
 func (e *Engine) ForgottenUpTo(name string, d *wire.Digest) (version wire.Version) {
 	switch {
 	case name == wire.Members:
 		return 0
-	case !e.cfg.Trusted && e.returned && d.Generation < e.node.Self.First: // keys that this process wrote stay
+	case !e.cfg.KeepsKeys && e.returned && d.Generation < e.node.Self.First: // keys that this process wrote stay
 		return math.MaxUint64
-	case !e.cfg.Trusted:
+	case !e.cfg.KeepsKeys:
 		return 0
 	}
 	for _, n := range e.notices().released[e.cfg.Self] {
@@ -93,7 +93,7 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 	}
 	c := Commit{Topic: name, Purpose: GiveUp, ForgetBefore: gossipstate.ForgetAll}
 	for _, r := range t.sharedEntries(e.cfg.Self) {
-		stillHides := e.cfg.Trusted && !r.Live() && t.hidesOlder(r)
+		stillHides := e.cfg.KeepsKeys && !r.Live() && t.hidesOlder(r)
 		if key := r.Entry.Key; r.Entry.Version <= upTo && !stillHides {
 			put(&t.own.givingUp, key, true)
 			t.protect(key)

@@ -128,7 +128,7 @@ func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) 
 	_, isMember := e.members.state.Item(peer)
 	hasMarks := marks == 0 || marks == t.receipts.sum || slices.Contains(t.reviews.taken, marks)
 	switch {
-	case !e.cfg.Trusted, t == e.members:
+	case !e.cfg.KeepsKeys, t == e.members:
 	case hasMarks && !t.needsReview() && !e.needsProgress():
 	case e.node.Peer(peer).Reviews:
 		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
@@ -149,7 +149,7 @@ func positionsOf(gaps map[wire.ID]wire.Version) (all []position) {
 func (e *Engine) Answer(name string, peer wire.ID, request *Report, now time.Time) *Report {
 	e.now = now
 	t := e.topics[name]
-	if !e.cfg.Trusted || t == e.members {
+	if !e.cfg.KeepsKeys || t == e.members {
 		return &Report{partial: true}
 	}
 	t.takeObjections(peer, request)

@@ -56,7 +56,7 @@ func (e *Engine) updateHorizons() {
 	if e.cfg.Follower || !e.due(&e.nextProgress, e.settleTime()/4) {
 		return
 	}
-	if e.cfg.Trusted {
+	if e.cfg.KeepsKeys {
 		e.updateProgress()
 	}
 	own := earlier(e.now.Add(-e.settleTime()), e.node.Stored())
@@ -98,7 +98,7 @@ func (t *topic) isInTouch(forgotten map[wire.ID]time.Time) bool {
 
 // isCutOff reports whether this node must keep its tombstones whatever their age. Dropping one raises the versions of all
 // keys that the node then creates, and those would beat later writes of the nodes that it cannot reach.
-func (t *topic) isCutOff() bool { return t.cfg.Trusted && t != t.members && !t.horizon.inTouch }
+func (t *topic) isCutOff() bool { return t.cfg.KeepsKeys && t != t.members && !t.horizon.inTouch }
 
 func (e *Engine) updateProgress() {
 	next := make(map[wire.ID]progress, len(e.progress))

@@ -29,7 +29,7 @@ func (t *topic) isUnwell(owner wire.ID) bool {
 // Only an owner can withdraw its overwritten values, and each deleted one takes a tombstone too. The holders adopt the
 // remaining keys.
 func (t *topic) shedCopies() {
-	if !t.cfg.Trusted || t == t.members || !t.node.Space(t.name).MemoryShort {
+	if !t.cfg.KeepsKeys || t == t.members || !t.node.Space(t.name).MemoryShort {
 		return
 	}
 	for _, item := range t.state.Items() {

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file decides when a node of a trusted network forgets a silent owner: only after the node has itself run for
+// This file decides when a node without time limits forgets a silent owner: only after the node has itself run for
 // ForgetAfter without hearing the owner, and never while shared keys depend on the owner's copy. For example:
 //
 //  1. Node A writes key k, B copies it, and A goes silent.
@@ -55,7 +55,7 @@ func (e *Engine) reviewEvery() time.Duration { return min(time.Minute, e.cfg.For
 // reviewSilent publishes this node's notices, and then forgets the owners that it has released.
 func (e *Engine) reviewSilent(commit func(Commit)) {
 	c := &e.custody
-	if !e.cfg.Trusted || !e.keeping() || !e.due(&c.notBefore, policy.MaintainEvery) || !e.due(&c.next, e.reviewEvery()) {
+	if !e.cfg.KeepsKeys || !e.keeping() || !e.due(&c.notBefore, policy.MaintainEvery) || !e.due(&c.next, e.reviewEvery()) {
 		return
 	}
 	c.needed = nil
@@ -217,7 +217,7 @@ func (e *Engine) forgetUnheard() {
 // mayHaveBeenOffTogether reports whether a writer of shared keys was silent only while this node was down. The members keep its
 // copy after an outage of the whole network.
 func (e *Engine) mayHaveBeenOffTogether(owner wire.ID, heard time.Time) bool {
-	if !e.cfg.Trusted || e.downtime.Uptime(heard, e.now) > e.cfg.ForgetAfter {
+	if !e.cfg.KeepsKeys || e.downtime.Uptime(heard, e.now) > e.cfg.ForgetAfter {
 		return false
 	}
 	return slices.ContainsFunc(e.sorted, func(t *topic) bool { return t.state.HasShared(owner) })

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds the dormant copies of an open network. An owner is dormant if it had been silent for so long, when
+// This file holds the dormant copies of a node with time limits. An owner is dormant if it had been silent for so long, when
 // the store was loaded, that all other nodes may have forgotten it. For example:
 //
 //  1. Node B stores a copy of A's state, and is switched off for more than half of ForgetAfter.
@@ -66,7 +66,7 @@ func (e *Engine) SetAside(c Dormant, heard, now time.Time) bool {
 // that the clock was wrong then or is wrong now, so it proves nothing.
 func (e *Engine) dormancy(heard, now time.Time) (until time.Time, dormant bool) {
 	switch after := e.cfg.ForgetAfter; {
-	case e.cfg.Trusted:
+	case e.cfg.KeepsKeys:
 		return now.Add(after), false
 	case heard.IsZero():
 		return now.Add(after / 2), false
