@@ -56,7 +56,7 @@ func (rs resolutions) endpoints() []endpoint {
 		i, known := at[key]
 		if !known {
 			i, at[key] = len(all), len(all)
-			all = append(all, endpoint{AddrInfo: peer.AddrInfo{ID: id}, key: key})
+			all = append(all, endpoint{ID: id, key: key})
 		}
 		all[i].Addrs = append(all[i].Addrs, addr)
 	}

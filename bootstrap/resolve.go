@@ -102,8 +102,7 @@ type dialCauses map[string]error
 
 // add records why addr failed. err may be the error of a dial of several addresses.
 func (c dialCauses) add(addr ma.Multiaddr, err error) {
-	var dial *swarm.DialError
-	if errors.As(err, &dial) {
+	if dial, ok := errors.AsType[*swarm.DialError](err); ok {
 		if i := slices.IndexFunc(dial.DialErrors, func(te swarm.TransportError) bool { return te.Address.Equal(addr) }); i >= 0 {
 			err = dial.DialErrors[i].Cause
 		} else if dial.Cause != nil {

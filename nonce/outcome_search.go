@@ -105,7 +105,7 @@ func (j *job) checkPartialSearch(o *outcome, known []uint64) error {
 	if !j.needsProof(o.owner) {
 		return nil
 	}
-	s := segment{Segment: Segment{Cells: o.cells, HasShares: true}}
+	s := segment{Cells: o.cells, HasShares: true}
 	for _, page := range o.body {
 		if len(s.Shares) > 0 && len(page.shares) > 0 && page.shares[0] <= s.Shares[len(s.Shares)-1] {
 			return refuse(Malformed, "the shares of an outcome do not ascend")

@@ -200,7 +200,7 @@ func (v view) programCell(c uint64) Cell {
 // gives up a queued cell that has meanwhile failed elsewhere.
 func (v view) surplusRuns(self ID) (cells []uint64) {
 	lease := v.j.workers[self].lease
-	me := member{id: self, seed: v.j.seed(self), runner: runner{queued: lease.Program.Queued, failing: lease.Program.Failing}}
+	me := member{id: self, seed: v.j.seed(self), queued: lease.Program.Queued, failing: lease.Program.Failing}
 	for c := range lease.Cells.Values() {
 		missing := v.j.program().Verify - v.j.agreed.votes(c)
 		for _, m := range v.participants {

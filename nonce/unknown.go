@@ -16,11 +16,10 @@ type unknownJob struct {
 // noteUnknown records a valid definition whose kind is missing. It counts towards its owner's MaxJobs.
 func (b *Board) noteUnknown(owner ID, id JobID, def Job) {
 	b.defines[owner]++
-	b.unknown[id] = unknownJob{epoch: b.epoch, Progress: Progress{
+	b.unknown[id] = unknownJob{epoch: b.epoch,
 		ID: id, Name: def.Name, Kind: def.Kind, Submitter: owner, Submitted: def.Submitted, Priority: def.Weight(),
 		Range: def.Range, Target: def.Target, Stop: def.Stop, Cell: def.Cell, Cells: def.Cells().Count(),
-		Total: def.Range.Len(), State: Unknown,
-	}}
+		Total: def.Range.Len(), State: Unknown}
 }
 
 // dropUnknown forgets the job if it is owner's, and reports whether it was.

@@ -129,7 +129,7 @@ func newEngine(t *testing.T, hosts int) *engine {
 	e.env = append(os.Environ(), "CONTAINERS_CONF="+e.write(dir, "containers.conf", containersConf(dir)),
 		"CONTAINERS_STORAGE_CONF="+e.write(dir, "storage.conf", storageConf(dir)))
 	t.Cleanup(func() {
-		for _, name := range strings.Fields(e.run("podman", "ps", "--all", "--format", "{{.Names}}")) {
+		for name := range strings.FieldsSeq(e.run("podman", "ps", "--all", "--format", "{{.Names}}")) {
 			if t.Failed() {
 				t.Logf("%s: %s", name, e.run("sh", "-c", `podman logs "$0" 2>&1`, name))
 			}

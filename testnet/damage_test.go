@@ -3,6 +3,7 @@ package testnet
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -32,9 +33,7 @@ func (s *subject) has(values map[string]string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
 	missing := map[string]string{}
-	for key, value := range values {
-		missing[key] = value
-	}
+	maps.Copy(missing, values)
 	for e, err := range s.client.WatchState(ctx, api.WatchOptions{Initial: true}) {
 		require.NoError(s.t, err)
 		if e.Kind == api.EventPut && missing[e.Value.Key] == string(e.Value.Value) {

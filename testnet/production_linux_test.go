@@ -19,7 +19,7 @@ import (
 // command must succeed at its first attempt, and print what its comment promises.
 func checkProductionPage(t *testing.T, deb string) {
 	workstation, machines := t.TempDir(), t.TempDir()
-	for _, name := range strings.Fields("a b c d e f x y z") {
+	for name := range strings.FieldsSeq("a b c d e f x y z") {
 		dir := filepath.Join(machines, name)
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "ports"), fmt.Appendln(nil, porttest.Reserve(t), porttest.Reserve(t)), 0o600))

@@ -77,7 +77,7 @@ func TestSampledEvents(t *testing.T) {
 	require.Equal(t, []string{"a A  connected (direct, /x)", `b\x1b B  connected (direct, /y)`}, sampled(t, peers, b, a))
 	require.Equal(t, []string{"a A  disconnected"}, sampled(t, peers, b))
 
-	jobs, job := jobEvents(), api.Job{JobSummary: api.JobSummary{ID: "1", Name: "j", State: api.JobRunning, Total: 4}}
+	jobs, job := jobEvents(), api.Job{ID: "1", Name: "j", State: api.JobRunning, Total: 4}
 	require.Empty(t, sampled(t, jobs))
 	require.Equal(t, []string{"j  running, 0.0 % searched, 0 results"}, sampled(t, jobs, job))
 	job.Done = 2

@@ -185,7 +185,7 @@ func TestAMemberThatSignedTwoHistoriesIsMarked(t *testing.T) {
 func TestJobResultAsJSON(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out, json: true, command: "work-watch"}
-	j := api.Job{JobSummary: api.JobSummary{ID: "ab12", State: api.JobDone, Done: 3, Total: 1 << 60}}
+	j := api.Job{ID: "ab12", State: api.JobDone, Done: 3, Total: 1 << 60}
 	j.Found = []api.Found{{Nonce: 2083236893, Hash: "000000000019d668", Worker: "12D3KooW"}}
 	require.NoError(t, a.finish(j))
 	require.Equal(t, `{"type":"result","job":"ab12","state":"done","found":[{"nonce":"2083236893","hash":"000000000019d668"}],"done":"3","total":"1152921504606846976","schema":"p2pnode.work-watch/v1"}`+"\n", out.String())
@@ -204,7 +204,7 @@ func TestRunningJobShowsNetworkRateAndRemainingTime(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out}
 	all, left := 3e6, 90.0
-	j := api.Job{JobSummary: api.JobSummary{State: api.JobRunning, Rate: 1e6, NetworkRate: &all, ETASeconds: &left}, Workers: 3}
+	j := api.Job{State: api.JobRunning, Rate: 1e6, NetworkRate: &all, ETASeconds: &left, Workers: 3}
 	require.NoError(t, a.showJob(t.Context(), j, &names{byID: map[string]string{"": "n1"}}))
 	require.Contains(t, out.String(), "leased by 3 workers, "+rate(all)+", ETA "+span(90*time.Second)+"\n")
 }

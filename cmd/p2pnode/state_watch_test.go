@@ -17,23 +17,22 @@ func TestEventsAreShownInOneLineEach(t *testing.T) {
 		event api.Event
 		want  string
 	}{
-		{api.Event{Kind: api.EventPut, Change: api.Change{Value: text("teal")}}, "  put  app/color  v7  n2  teal\n"},
+		{api.Event{Kind: api.EventPut, Value: text("teal")}, "  put  app/color  v7  n2  teal\n"},
 		{
-			api.Event{Kind: api.EventPut, Change: api.Change{Value: api.Value{Key: "app/color", Version: 7, Owner: "id2"}}},
+			api.Event{Kind: api.EventPut, Value: api.Value{Key: "app/color", Version: 7, Owner: "id2"}},
 			"  put  app/color  v7  n2  (binary)\n",
 		},
 		{
-			api.Event{Kind: api.EventDel, Change: api.Change{Value: api.Value{Key: "app/color", Version: 8, Owner: "id2", Deleted: true}}},
+			api.Event{Kind: api.EventDel, Value: api.Value{Key: "app/color", Version: 8, Owner: "id2", Deleted: true}},
 			"  del  app/color  v8  n2\n",
 		},
 		{
-			api.Event{Kind: api.EventLost, Change: api.Change{Value: text("teal"), Old: &red, Why: "same clock, higher id wins"}},
+			api.Event{Kind: api.EventLost, Value: text("teal"), Old: &red, Why: "same clock, higher id wins"},
 			"  lost app/color  n1  \"red\" lost to \"teal\" (same clock, higher id wins)\n",
 		},
 		{
-			api.Event{Kind: api.EventLost, Change: api.Change{
-				Value: api.Value{Key: "app/color", Version: 7, Owner: "id2", Deleted: true}, Old: &red, Why: "it arrived after version 7",
-			}},
+			api.Event{Kind: api.EventLost,
+				Value: api.Value{Key: "app/color", Version: 7, Owner: "id2", Deleted: true}, Old: &red, Why: "it arrived after version 7"},
 			"  lost app/color  n1  \"red\" lost to a deletion by n2 (it arrived after version 7)\n",
 		},
 		{api.Event{Kind: api.EventSynced}, ""},
@@ -53,7 +52,7 @@ func TestEventsAreShownInOneLineEach(t *testing.T) {
 func TestKeyWithNULByteDoesNotEndAWatch(t *testing.T) {
 	var out, said bytes.Buffer
 	a := &app{out: &out, err: &said}
-	e := api.Event{Kind: api.EventPut, Change: api.Change{Value: api.Value{Key: "a\x00b"}}}
+	e := api.Event{Kind: api.EventPut, Value: api.Value{Key: "a\x00b"}}
 	require.NoError(t, a.runFor(t.Context(), []string{"echo"}, e))
 	require.Empty(t, out.String())
 	require.Contains(t, said.String(), `warning: echo was not run for a\x00b: `)
@@ -62,7 +61,7 @@ func TestKeyWithNULByteDoesNotEndAWatch(t *testing.T) {
 func TestEventsOfOneWriteShareABatch(t *testing.T) {
 	var last batchedEvent
 	batch := func(owner string, version api.Uint64, cause string) int {
-		last = last.next(api.Event{Change: api.Change{Value: api.Value{Owner: owner, OwnerVersion: version}, Cause: cause}})
+		last = last.next(api.Event{Value: api.Value{Owner: owner, OwnerVersion: version}, Cause: cause})
 		return last.batch
 	}
 	require.Equal(t, []int{1, 1, 2, 3, 4, 5, 6}, []int{

@@ -63,7 +63,7 @@ func (a *app) mine(ctx context.Context, c *api.Client, cfg miner.Config) (err er
 			return err
 		}
 	}
-	out := &miningOutput{progress: progress{app: a}}
+	out := &miningOutput{app: a}
 	out.checkAccess = func() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // the jobs expire unless the miner soon renews them
 		defer cancel()

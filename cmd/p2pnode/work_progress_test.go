@@ -12,7 +12,7 @@ import (
 
 func TestProgressFitsEveryWidth(t *testing.T) {
 	all, left := 59.5e6, 130.0
-	j := api.Job{JobSummary: api.JobSummary{Done: 1, Total: 4, NetworkRate: &all, ETASeconds: &left}, Workers: 2, Map: "#*+>...."}
+	j := api.Job{Done: 1, Total: 4, NetworkRate: &all, ETASeconds: &left, Workers: 2, Map: "#*+>...."}
 	require.Equal(t, "[█████****▒▒▒▒>>>>················] 25.0 %   59.50 Mn/s  ETA 2m10s   2 workers", jobProgress(j, 79))
 	require.Equal(t, "[███**▒▒>>········] 25.0 %   59.50 Mn/s", jobProgress(j, 39))
 	for _, j.Map = range []string{"", "#", strings.Repeat("#>.\x1b", 32)} {
@@ -26,5 +26,5 @@ func TestProgressFitsEveryWidth(t *testing.T) {
 
 func TestMapIsScaledWithoutHidingMarks(t *testing.T) {
 	require.Equal(t, "█▒*!>·", rangeMap(api.Job{Map: "###" + "#.." + "!*>" + "#>!" + "..>" + "..."}, 6))
-	require.Equal(t, "██······", rangeMap(api.Job{JobSummary: api.JobSummary{Done: 1, Total: 4}}, 8))
+	require.Equal(t, "██······", rangeMap(api.Job{Done: 1, Total: 4}, 8))
 }

@@ -76,7 +76,7 @@ func (l *Logs) applyTrace(author gossipstate.ID) {
 	}
 	log := cmp.Or(l.authors[author], &log{})
 	log.segments = slices.DeleteFunc(log.segments, func(s *segment) bool { return s.slot == headSlot })
-	log.segments = append(log.segments, &segment{header: header{after: t.Position}, slot: headSlot})
+	log.segments = append(log.segments, &segment{after: t.Position, slot: headSlot})
 	l.authors[author] = log
 	if l.departures++; l.departures%(maxDeparted/8) == 0 { // sorting is too slow for every departure
 		l.dropOldTraces()

@@ -14,7 +14,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -34,7 +33,7 @@ func (r *Replica) holderConfig() holder.Config {
 		Follower: r.follows, ReadsOnly: r.readsOnly(),
 		Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Large: r.domain("").Large,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
-		Retention:  keeper.Retention{Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL},
+		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
 		SketchCells: func(owners int) int { return max(sketchCells, 2*owners) },
 	}

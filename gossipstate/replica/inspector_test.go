@@ -60,7 +60,7 @@ func TestSubscriptionsOfANewOwnerHaveTheirOwnRateLimit(t *testing.T) {
 		for range 2 * peerFraction {
 			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newOwnerBurst)
 		}
-		joins := &pubsub.RPC{RPC: pubsubpb.RPC{Subscriptions: []*pubsubpb.RPC_SubOpts{{}}}}
+		joins := &pubsub.RPC{Subscriptions: []*pubsubpb.RPC_SubOpts{{}}}
 		joiner := PeerOf(newAuthor(t).id)
 		require.ErrorIs(t, i.Inspect(joiner, &pubsub.RPC{}), errRateLimited)
 		for range joinBurst {

@@ -34,7 +34,7 @@ func TestRemovalsKeepTheNewestWithTheirSources(t *testing.T) {
 func TestRemovalsOfOneKeyByChangingOwnersAreBounded(t *testing.T) {
 	var all removals
 	for i := range 3 * wire.MaxEntries {
-		all.add(removalKey{}, removal{removalSource: removalSource{owner: gossipstate.ID{byte(i)}}})
+		all.add(removalKey{}, removal{owner: gossipstate.ID{byte(i)}})
 	}
 	require.LessOrEqual(t, len(all.newer.sources), wire.MaxEntries)
 }

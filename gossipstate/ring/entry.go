@@ -143,11 +143,9 @@ func Decode(b []byte) (Entry, error) {
 		return Entry{}, fmt.Errorf("%w: it is truncated at %d bytes", errMalformed, len(b))
 	}
 	e := Entry{
-		Options: Options{
-			Weight: int(b[2]), Zone: string(b[headerSize : headerSize+int(b[3])]), Handoff: b[1]&flagHandoff != 0,
-			DownAfter: time.Duration(binary.BigEndian.Uint32(b[4:])) * time.Millisecond,
-		},
-		State: State(b[0]), Settled: b[1]&flagSettled != 0, Epoch: binary.BigEndian.Uint64(b[8:]), Ready: Fingerprint(b[16:headerSize]),
+		Weight: int(b[2]), Zone: string(b[headerSize : headerSize+int(b[3])]), Handoff: b[1]&flagHandoff != 0,
+		DownAfter: time.Duration(binary.BigEndian.Uint32(b[4:])) * time.Millisecond,
+		State:     State(b[0]), Settled: b[1]&flagSettled != 0, Epoch: binary.BigEndian.Uint64(b[8:]), Ready: Fingerprint(b[16:headerSize]),
 	}
 	if e.State < Joining || e.State > Drained {
 		return Entry{}, fmt.Errorf("%w: unknown %s", errMalformed, e.State)

@@ -231,7 +231,7 @@ func TestTheModelStoreLosesAWriteWithoutASafeguard(t *testing.T) {
 // A writer saw the members 1 and 2 as stable, and did not write to member 3. Member 3 sees 1 leave while 2 is not yet settled in its table.
 func TestAMemberCopiesAgainWhatTwoOthersMayHaveDisplacedTogether(t *testing.T) {
 	member := func(id byte, s State, settled bool) Member {
-		return Member{ID: gossipstate.ID{id}, Entry: Entry{Options: Options{Weight: 1, Handoff: true}, State: s, Settled: settled}}
+		return Member{ID: gossipstate.ID{id}, Weight: 1, Handoff: true, State: s, Settled: settled}
 	}
 	self := member(3, Active, true)
 	writer := NewTable("r", []Member{member(1, Active, true), member(2, Active, true), self})

@@ -82,7 +82,7 @@ func (r Record) Encode() []byte {
 
 // Decode reads and validates the value of the key Prefix + id.
 func Decode(id string, value []byte) (Record, error) {
-	r := Record{Entry: Entry{ID: id}}
+	r := Record{ID: id}
 	if err := json.Unmarshal(value, &r); err != nil {
 		return Record{}, err
 	}
@@ -129,10 +129,9 @@ func (r Record) Definition() Definition {
 // Redefined returns the record that follows r when the instance gets the definition d, which must be valid and have its defaults.
 // Maintenance continues. So does the check's result if the address and port stay, so that an update does not interrupt a service.
 func (r Record) Redefined(d Definition, configured bool) Record {
-	next := Record{Entry: Entry{
+	next := Record{
 		Name: d.Name, ID: d.ID, Port: d.Port, Address: d.Address, DualStack: d.DualStack, Tags: d.Tags, Meta: d.Meta,
-		Configured: configured, Check: cmp.Or(d.checks()...), Maintenance: r.Maintenance, Reason: r.Reason,
-	}}
+		Configured: configured, Check: cmp.Or(d.checks()...), Maintenance: r.Maintenance, Reason: r.Reason}
 	if len(d.Checks) > 0 {
 		return next.withChecks(r.redefinedChecks(d, configured))
 	}

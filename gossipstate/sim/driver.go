@@ -8,7 +8,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/reconcile"
@@ -40,7 +39,7 @@ func (p *process) holderConfig() holder.Config {
 		Self: n.id, Network: networkName, Store: diskStore{p}, Tracer: driver{p},
 		Follower: n.follows, MayRead: n.readsFeed, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
-		Retention:  keeper.Retention{Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL},
+		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,
 		Neighbours: policy.NeighboursWanted, MaxMemory: p.s.maxMemory, Liveness: c.Liveness,
 		SketchCells: func(int) int { return reconcile.MinPrefix }, // more would only save CPU time, and cost memory
 	}

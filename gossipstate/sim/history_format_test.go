@@ -164,7 +164,7 @@ func (h *keyHistory) parseSetting(name, value string) (err error) {
 	case "followers":
 		h.followers, err = strconv.Atoi(value)
 	case "without-topic":
-		for _, word := range strings.Fields(value) {
+		for word := range strings.FieldsSeq(value) {
 			n, ok := parseNode(word)
 			if !ok {
 				return fmt.Errorf("%q is not a node", word)
@@ -238,7 +238,7 @@ func (o *operation) parseArgument(word string) (form string) {
 
 // matchesUsage reports whether arguments of the given forms fit a usage such as "NODE CHANGE... [DURATION]".
 func matchesUsage(forms []string, usage string) bool {
-	for _, word := range strings.Fields(usage) {
+	for word := range strings.FieldsSeq(usage) {
 		found := false
 		for len(forms) > 0 && forms[0] == strings.Trim(word, "[].") {
 			forms, found = forms[1:], true

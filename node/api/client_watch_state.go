@@ -60,7 +60,7 @@ func (r *stateReader) read(raw rawEvent) (events []Event, err error) {
 	})
 	for _, d := range deleted {
 		tombstone := Value{Key: d.Key, Owner: d.Owner, Version: Uint64(d.Version), Deleted: true}
-		events = append(events, Event{Kind: EventDel, Change: Change{Value: tombstone}})
+		events = append(events, Event{Kind: EventDel, Value: tombstone})
 	}
 	if report {
 		events = append(events, e)

@@ -28,8 +28,8 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():
 		v.SetBytes([]byte(`{"a":[1,"b"]}`))
 	case kind == reflect.Struct:
-		for i := range v.NumField() {
-			fill(r, v.Field(i), depth)
+		for _, field := range v.Fields() {
+			fill(r, field, depth)
 		}
 	case kind == reflect.String:
 		v.SetString(awkward[r.IntN(len(awkward))] + awkward[r.IntN(len(awkward))])

@@ -111,7 +111,7 @@ func TestRequestSchemasUseOnlyCheckedKeywords(t *testing.T) {
 			schema = objectAt(root, "components", "schemas", strings.TrimPrefix(ref, "#/components/schemas/"))
 		}
 		require.Contains(t, schema, "type")
-		for _, keyword := range strings.Fields("oneOf anyOf allOf not uniqueItems minProperties dependentRequired") {
+		for keyword := range strings.FieldsSeq("oneOf anyOf allOf not uniqueItems minProperties dependentRequired") {
 			require.NotContains(t, schema, keyword)
 		}
 		visit(objectAt(schema, "items"))

@@ -141,7 +141,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 			return nil, err
 		}
 	}
-	out := AccessOutcome{AccessChanged: AccessChanged{Peer: text(id)}, Name: s.memberName(ctx, id), DryRun: c.DryRun}
+	out := AccessOutcome{Peer: text(id), Name: s.memberName(ctx, id), DryRun: c.DryRun}
 	var err error
 	switch {
 	case c.ReadOnly:

@@ -98,7 +98,7 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		return nil, e
 	}
 	report := RemovalReport{
-		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Name: cmp.Or(done.Name, name), DryRun: o.DryRun, Voter: done.Voter,
+		Changed: done.Changed, Peer: text(id), Name: cmp.Or(done.Name, name), DryRun: o.DryRun, Voter: done.Voter,
 		Rings:    append([]string{}, done.Rings...),
 		Topics:   list(done.Topics, func(t node.TopicRemoval) TopicRemoval { return TopicRemoval(t) }),
 		Warnings: list(done.Warnings, func(p node.Problem) Problem { return Problem(p) }),

@@ -358,10 +358,8 @@ func (s *Server) runningJobs(ctx context.Context, topics []string) []JobSummary 
 
 func jobOf(p nonce.Progress, topic string) Job {
 	j := Job{
-		JobSummary: JobSummary{
-			ID: p.ID.String(), Name: p.Name, Topic: topic, State: p.State.String(),
-			Done: Uint64(p.Done), Total: Uint64(p.Total), Rate: finite(p.Rate), Waiting: waitingOf(p),
-		},
+		ID: p.ID.String(), Name: p.Name, Topic: topic, State: p.State.String(),
+		Done: Uint64(p.Done), Total: Uint64(p.Total), Rate: finite(p.Rate), Waiting: waitingOf(p),
 		Submitter: ownerText(p.Submitter), Submitted: stamp(p.Submitted), Kind: p.Kind, Range: rangeOf(p.Range),
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),

@@ -322,7 +322,7 @@ func TestSnapshotsKeepLocksAndIDsAndDropOldRecords(t *testing.T) {
 func TestMalformedPublishedValuesAreCountedAndIgnored(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c testCluster) {
 		view, _ := c.leader().App().group.View()
-		invented := fsm.LogValue{Group: view.Group, Segment: fsm.Segment{Records: []fsm.Record{{Name: "invented"}}}}
+		invented := fsm.LogValue{Group: view.Group, Records: []fsm.Record{{Name: "invented"}}}
 		write := func(n *testNode, key string, value []byte) {
 			_, err := n.App().group.Topic().Write(t.Context(), gossipstate.Mutation{Key: key, Value: value})
 			require.NoError(t, err)

@@ -112,7 +112,7 @@ func (f *stateFollower) subjectOf(v replica.Value) subject {
 // observe handles the present value of one key.
 func (f *stateFollower) observe(e replica.Event) {
 	v, inSnapshot := e.New, f.snapshot != nil
-	c := &change{subject: f.subjectOf(v), runRecord: runRecord{Clock: cmp.Or(v.Clock, e.Old.Clock), Writer: v.Owner}}
+	c := &change{subject: f.subjectOf(v), Clock: cmp.Or(v.Clock, e.Old.Clock), Writer: v.Owner}
 	if !v.Deleted {
 		sum := sha256.Sum256(v.Value)
 		c.Value, c.payload = hex.EncodeToString(sum[:16]), v.Value

@@ -55,7 +55,7 @@ func TestBacklogKeepsTheLatestChangeOfEachKey(t *testing.T) {
 	j := &journal{records: map[subject]runRecord{{Key: "a"}: {Value: "0"}, {Key: "failed"}: {Value: "0", Failed: true}, {Key: "held"}: {Value: "0"}}}
 	b := newBacklog(j)
 	add := func(key, value string, outdated bool) {
-		b.add(&change{subject: subject{Key: key}, runRecord: runRecord{Value: value, Clock: 1}}, outdated, outdated)
+		b.add(&change{Key: key, Value: value, Clock: 1}, outdated, outdated)
 	}
 	add("held", "", true)
 	add("a", "1", false)

@@ -98,8 +98,8 @@ func exactResult(members []aggregate.Member, name string, f Filter, interval tim
 }
 
 func (a *Aggregator) estimatedResult(name string, count int) Result {
-	r := Result{Name: name, Estimated: true, Interval: aggregate.EpochRounds * aggregate.RoundInterval}
-	r.Count = count
+	r := Result{Name: name, Estimated: true, Interval: aggregate.EpochRounds * aggregate.RoundInterval,
+		Count: count}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if e, ok := a.sum.Estimate(name); ok && (count == 1 || count > 1 && !e.Alone) {

@@ -57,7 +57,7 @@ func decodeTraces(data []byte) ([]broadcast.Trace, error) {
 		if err != nil {
 			return nil, err
 		}
-		traces[i] = broadcast.Trace{ID: broadcast.ID{Author: author, Position: last.position()}, Lost: lost.position(), Departed: s.Departed}
+		traces[i] = broadcast.Trace{Author: author, Position: last.position(), Lost: lost.position(), Departed: s.Departed}
 	}
 	return traces, nil
 }

@@ -20,10 +20,9 @@ type node struct {
 }
 
 func newNode(others int) *node {
-	n := &node{Tracker: New(Memory{}, nil), View: View{
+	n := &node{Tracker: New(Memory{}, nil),
 		Now: time.Unix(1e9, 0), Admitted: true, Topics: []string{wire.Members, "shop"},
-		Holds: func(id wire.ID, topic string) bool { return topic == wire.Members || id[0] > 0 },
-	}}
+		Holds: func(id wire.ID, topic string) bool { return topic == wire.Members || id[0] > 0 }}
 	for i := range others {
 		n.Members = append(n.Members, Member{ID: wire.ID{byte(i)}, Generation: 1, Status: liveness.Alive, Neighbour: true})
 	}

@@ -9,8 +9,8 @@ import (
 
 func TestEachExportedMethodIsAnInputOrAQuery(t *testing.T) {
 	all := reflect.TypeFor[*Holder]()
-	for i := range all.NumMethod() {
-		name := all.Method(i).Name
+	for method := range all.Methods() {
+		name := method.Name
 		_, isInput := reflect.TypeFor[Inputs]().MethodByName(name)
 		_, isQuery := reflect.TypeFor[*View]().MethodByName(name)
 		assert.NotEqual(t, isInput, isQuery, "list %s in Inputs, or declare it on View", name)

@@ -14,7 +14,7 @@ import (
 
 var (
 	testDomain = wire.Domain{Network: "test", Topic: "main"}
-	testConfig = Config{Retention: Retention{Keep: true, TombstoneTTL: 168 * time.Hour}, ForgetAfter: 24 * time.Hour}
+	testConfig = Config{Keep: true, TombstoneTTL: 168 * time.Hour, ForgetAfter: 24 * time.Hour}
 	testKeys   = sortedKeys(12)
 )
 

@@ -101,7 +101,7 @@ func (t *topic) pinUnlessReplaced(shown, winner gossipstate.Record) gossipstate.
 	if !t.worthPinning(shown, winner) {
 		return gossipstate.Record{}
 	}
-	t.pins.active.put(pin{sourced: sourced{Record: shown}})
+	t.pins.active.put(pin{Record: shown})
 	t.pins.changed, t.pins.fresh = true, append(t.pins.fresh, shown.Entry.Key)
 	return shown
 }

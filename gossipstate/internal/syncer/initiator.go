@@ -38,7 +38,7 @@ type fullSync struct {
 // SyncAll returns the exchange that reconciles those of topics that both hellos name. The topic members must come first, because
 // the others accept only owners that it holds. The exchange ends early after a truncated transfer.
 func SyncAll(s *holder.Sync, topics []string, peerIsMember func() bool) *Machine {
-	m := &fullSync{Machine: Machine{sync: s}, topics: topics, peerIsMember: peerIsMember}
+	m := &fullSync{sync: s, topics: topics, peerIsMember: peerIsMember}
 	m.nextTopic()
 	return &m.Machine
 }

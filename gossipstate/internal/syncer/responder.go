@@ -51,7 +51,7 @@ type responder struct {
 // Serve returns the exchange that answers requests until the initiator closes the stream. If storesFirst is set, the node stores
 // its copies before it reports any digests.
 func Serve(s *holder.Sync, node Topics, storesFirst bool) *Machine {
-	m := &responder{Machine: Machine{sync: s}, node: node, storesFirst: storesFirst}
+	m := &responder{sync: s, node: node, storesFirst: storesFirst}
 	m.awaitRequest()
 	return &m.Machine
 }

@@ -27,7 +27,7 @@ func TestProbeOfARealServer(t *testing.T) {
 	mux.Handle("/loop", http.RedirectHandler("/loop", http.StatusFound))
 	mux.Handle("/away", http.RedirectHandler(strings.Replace(server.URL, "127.0.0.1", "localhost", 1)+"/ok", http.StatusFound))
 	get := func(path string, timeout time.Duration) error {
-		c := check{Definition: service.Definition{CheckHTTP: server.URL + path, Timeout: timeout}}
+		c := check{CheckHTTP: server.URL + path, Timeout: timeout}
 		return c.probe(t.Context(), nil)
 	}
 	require.NoError(t, probeTCP(t.Context(), server.Listener.Addr().String()))

@@ -94,7 +94,7 @@ func (x *keyIndex) put(key string, value []byte, index uint64) {
 func (x *keyIndex) delete(key string, index uint64) {
 	if old, known := x.entries.Get(key); known && !old.deleted {
 		x.deletions++
-		x.store(keyEntry{Key: key, indexes: indexes{ModifyIndex: index}, deleted: true})
+		x.store(keyEntry{Key: key, ModifyIndex: index, deleted: true})
 	}
 }
 

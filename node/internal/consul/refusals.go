@@ -53,13 +53,14 @@ func unsupported(_ http.ResponseWriter, r *http.Request) error {
 		return refuse(http.StatusNotImplemented,
 			"KV writes, cas and transactions are not supported, because gossip cannot keep their promises; %s, and %s", writes, locks)
 	}
-	supported := "GET " + kvPath + "{key}"
+	var supported strings.Builder
+	supported.WriteString("GET " + kvPath + "{key}")
 	for _, route := range routes {
-		supported += " " + route.path
+		supported.WriteString(" " + route.path)
 	}
-	supported += ", and PUT"
+	supported.WriteString(", and PUT")
 	for _, route := range writeRoutes {
-		supported += " " + route.path
+		supported.WriteString(" " + route.path)
 	}
-	return refuse(http.StatusNotImplemented, "%.20s %.100q is not supported; the supported routes are %s", r.Method, r.URL.Path, supported)
+	return refuse(http.StatusNotImplemented, "%.20s %.100q is not supported; the supported routes are %s", r.Method, r.URL.Path, supported.String())
 }

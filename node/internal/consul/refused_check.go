@@ -26,9 +26,8 @@ func (h *Handler) failInstead(r *http.Request, c checkSpec, cause error) error {
 	refused := refuse(http.StatusBadRequest, "%v", cause)
 	ref := checkRef{nativeID(c.serviceID), nativeID(c.id)}
 	reason := refusalText(cause)
-	placeholder := checkSpec{id: c.id, Definition: service.Definition{
-		CheckTTL: 24 * time.Hour, Meta: map[string]string{metaAdded: "true", metaRefused: reason, metaCheckID: c.id},
-	}}
+	placeholder := checkSpec{id: c.id,
+		CheckTTL: 24 * time.Hour, Meta: map[string]string{metaAdded: "true", metaRefused: reason, metaCheckID: c.id}}
 	if !isCheckID(c.id) || h.checkIDIsFree(r.Context(), placeholder, ref.instance) != nil {
 		ref.name, placeholder.id = refusedName, defaultCheckPrefix+c.serviceID+":"+refusedName
 		delete(placeholder.Meta, metaCheckID)

@@ -173,9 +173,9 @@ func TestInstanceThatStaysCriticalIsDeregistered(t *testing.T) {
 }
 
 func TestInvalidMetadataOfAMemberIsIgnored(t *testing.T) {
-	got := instanceOf(&service.Instance{Entry: service.Entry{Name: "web", Meta: map[string]string{
+	got := instanceOf(&service.Instance{Name: "web", Meta: map[string]string{
 		metaName: "db", metaWeights: `{"Passing":-1}`, metaAddresses: `{"wan":{"Address":"a; b"}}`,
-	}}})
+	}})
 	require.Equal(t, "web", got.Service)
 	require.Equal(t, weights{1, 1}, got.Weights)
 	require.Empty(t, got.TaggedAddresses)

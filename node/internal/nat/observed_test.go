@@ -22,7 +22,7 @@ type connOf struct {
 func (c connOf) RemoteMultiaddr() multiaddr.Multiaddr { return multiaddr.StringCast(c.remote) }
 func (c connOf) RemotePeer() peer.ID                  { return "p" }
 func (c connOf) Stat() network.ConnStats {
-	return network.ConnStats{Stats: network.Stats{Direction: c.direction}}
+	return network.ConnStats{Direction: c.direction}
 }
 
 func TestNATMappingIsInferredFromTwoOutboundConnections(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 func TestPlanChoosesWhichRelaysToAskForReservations(t *testing.T) {
 	now := time.Now()
-	relay := func(id peer.ID, kind relayKind) Relay { return Relay{AddrInfo: peer.AddrInfo{ID: id}, kind: kind} }
+	relay := func(id peer.ID, kind relayKind) Relay { return Relay{ID: id, kind: kind} }
 	held := func(r Relay) Relay { r.due = now.Add(time.Second); return r }
 	failed := func(r Relay) Relay { r.Err = ErrRelayFull; return held(r) }
 	due := func(r Relay) Relay { r.due = now; return r }

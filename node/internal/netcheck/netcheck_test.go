@@ -27,7 +27,7 @@ func TestVerdicts(t *testing.T) {
 		"cut off":                 {Report{Dials: []dialback.Dial{{Addr: at, Why: "no answer"}}}, feature.CheckFail, []string{"bootstrap-unreachable"}},
 		"cut off a moment ago":    {Report{Dials: fails, DialbackPeers: []DialbackPeer{{}}, Addresses: reached}, feature.CheckFail, []string{"bootstrap-unreachable"}},
 		"the relay is cut off":    {Report{DialbackPeers: []DialbackPeer{{}}, Relays: place}, feature.CheckFail, nil},
-		"only old connections":    {Report{Dials: fails, DialbackPeers: []DialbackPeer{{Response: dialback.Response{Clock: new(0.0)}}}, ClockLimit: 60}, feature.CheckWarn, nil},
+		"only old connections":    {Report{Dials: fails, DialbackPeers: []DialbackPeer{{Clock: new(0.0)}}, ClockLimit: 60}, feature.CheckWarn, nil},
 		"another network":         {Report{Dials: []dialback.Dial{{Addr: at, Why: "x"}}, foreign: "x"}, feature.CheckFail, []string{"wrong-network"}},
 		"UDP blocked":             {Report{Dials: works, Addresses: reached, UDP: TransportBlocked}, feature.CheckWarn, []string{"udp-blocked"}},
 		"behind a router":         {Report{Dials: works, Reach: nat.Private, Router: router(nat.MappingSame), Relays: place}, feature.CheckOK, []string{"inbound-blocked"}},
@@ -63,7 +63,7 @@ func TestOneWrongClockOfTwoIsNotBlamedOnThisNode(t *testing.T) {
 	for want, offsets := range map[float64][]float64{1: {1, 3600}, -1: {-3600, -1}, 0: {-3600, 3600}, -3600: {-3601, -3600, 0}} {
 		var peers []DialbackPeer
 		for _, offset := range offsets {
-			peers = append(peers, DialbackPeer{Response: dialback.Response{Clock: &offset}})
+			peers = append(peers, DialbackPeer{Clock: &offset})
 		}
 		require.Equal(t, want, *medianClockOffset(peers), "%v", offsets)
 	}

@@ -149,7 +149,7 @@ func withoutShares(networks []*net.IPNet) rcmgr.Option {
 // rates limits the connection rate of each site and subnet, with its share as the burst. Private networks are exempt.
 func rates(connections int, private []*net.IPNet) rcmgr.Option {
 	of := func(thirds, bits int) rate.SubnetLimit {
-		return rate.SubnetLimit{PrefixLength: bits, Limit: rate.Limit{RPS: float64(newRate * thirds), Burst: share(connections, thirds)}}
+		return rate.SubnetLimit{PrefixLength: bits, RPS: float64(newRate * thirds), Burst: share(connections, thirds)}
 	}
 	limiter := &rate.Limiter{SubnetRateLimiter: rate.SubnetLimiter{
 		IPv4SubnetLimits: []rate.SubnetLimit{of(siteShare, 32), of(networkShare, 24)},

@@ -86,7 +86,7 @@ func (sv *Service) Remove(ctx context.Context, member peer.ID, o Options) (Resul
 	}
 	sv.removing.Lock() // otherwise two members could each rely on the other's copy
 	defer sv.removing.Unlock()
-	r := remover{Service: sv, owner: owner, plan: plan{member: replica.Member{ID: member}, Options: o}}
+	r := remover{Service: sv, owner: owner, member: replica.Member{ID: member}, Options: o}
 	if err := r.run(ctx); err != nil {
 		return Result{}, err
 	}

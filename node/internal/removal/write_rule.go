@@ -166,7 +166,7 @@ func (c *ruleChanger) surveyUntilCaughtUp(ctx context.Context) error {
 
 // survey asks for the impact on all topics.
 func (c *ruleChanger) survey(ctx context.Context) error {
-	asker := remover{Service: c.Service, plan: plan{member: replica.Member{ID: c.self()}, members: c.members}}
+	asker := remover{Service: c.Service, member: replica.Member{ID: c.self()}, members: c.members}
 	answers, err := asker.askAll(ctx, c.asked, request{Step: c.step, Rule: &c.change}, ruleSurveyTimeout)
 	c.asked, c.topics = []peer.ID{c.self()}, map[string]replica.RuleImpact{}
 	for _, a := range answers {

@@ -29,34 +29,32 @@ func correctExample() *example {
 	by := func(node string, step int, ack Ack) Request { return Request{step, second(10 * step), node, ack} }
 	failed := Outcome{"failed", []uint64{1, 2}}
 	return &example{
-		History: History{
-			Incidents: []Incident{{2, "wiped", DiskLost}, {2, "dead", Failed}, {2, "retired", Retired}},
-			Writes: []*Write{
-				{Request: by("retired", 1, Stored), Key: "adopted", Value: "v1"},
-				{Request: by("a", 1, Stored), Key: "changed", Value: "v2"},
-				{Request: by("a", 1, Stored), Key: "deleted", Value: "v3"},
-				{Request: by("dead", 1, Stored), Key: "expired", Value: "v4", Expires: second(25)},
-				{Request: by("dead", 1, Stored), Key: "leased", Value: "v5", Expires: second(99)},
-				{Request: by("wiped", 2, Replicated), Key: "changed", Value: "v6"},
-				{Request: by("wiped", 2, Stored), Key: "unreplicated", Value: "v7"},
-				{Request: by("a", 3, Stored), Key: "deleted"},
-				{Request: by("a", 3, Unknown), Key: "changed", Value: "v8"},
-			},
-			Events: []*Event{
-				{Request: by("a", 1, Stored), Payload: "e1", Seq: 1},
-				{Request: by("a", 1, Stored), Payload: "e2", Seq: 2},
-				{Request: by("wiped", 2, Replicated), Payload: "e3", Seq: 5},
-			},
-			Appends: []*Append{{Payload: "r1", Seq: 1, Token: 7}, {Payload: "r2"}, {Payload: "r3", Seq: 3, Token: 8}, {Payload: "late", Token: 7}},
-			Log:     []string{"r1", "r2"},
-			Leases:  []Lease{{"a", 7, second(10), second(12)}, {"b", 8, second(12), second(14)}},
-			Ring:    []string{"wiped", "dead", "retired"},
-			Jobs:    []*Job{{by("wiped", 1, Stored), "j1", failed}, {by("retired", 1, Stored), "j2", failed}},
-			JobRuns: []JobRun{{1, "a", "j1"}},
-
-			DeathRuns: []DeathRun{{Step: 3, Node: "a", Started: 2, Member: "dead"}},
+		Incidents: []Incident{{2, "wiped", DiskLost}, {2, "dead", Failed}, {2, "retired", Retired}},
+		Writes: []*Write{
+			{Request: by("retired", 1, Stored), Key: "adopted", Value: "v1"},
+			{Request: by("a", 1, Stored), Key: "changed", Value: "v2"},
+			{Request: by("a", 1, Stored), Key: "deleted", Value: "v3"},
+			{Request: by("dead", 1, Stored), Key: "expired", Value: "v4", Expires: second(25)},
+			{Request: by("dead", 1, Stored), Key: "leased", Value: "v5", Expires: second(99)},
+			{Request: by("wiped", 2, Replicated), Key: "changed", Value: "v6"},
+			{Request: by("wiped", 2, Stored), Key: "unreplicated", Value: "v7"},
+			{Request: by("a", 3, Stored), Key: "deleted"},
+			{Request: by("a", 3, Unknown), Key: "changed", Value: "v8"},
 		},
-		keys: KeyRead{Settled: second(39), End: second(40), Values: map[string]string{"adopted": "v1", "changed": "v6", "leased": "v5"}},
+		Events: []*Event{
+			{Request: by("a", 1, Stored), Payload: "e1", Seq: 1},
+			{Request: by("a", 1, Stored), Payload: "e2", Seq: 2},
+			{Request: by("wiped", 2, Replicated), Payload: "e3", Seq: 5},
+		},
+		Appends: []*Append{{Payload: "r1", Seq: 1, Token: 7}, {Payload: "r2"}, {Payload: "r3", Seq: 3, Token: 8}, {Payload: "late", Token: 7}},
+		Log:     []string{"r1", "r2"},
+		Leases:  []Lease{{"a", 7, second(10), second(12)}, {"b", 8, second(12), second(14)}},
+		Ring:    []string{"wiped", "dead", "retired"},
+		Jobs:    []*Job{{by("wiped", 1, Stored), "j1", failed}, {by("retired", 1, Stored), "j2", failed}},
+		JobRuns: []JobRun{{1, "a", "j1"}},
+
+		DeathRuns: []DeathRun{{Step: 3, Node: "a", Started: 2, Member: "dead"}},
+		keys:      KeyRead{Settled: second(39), End: second(40), Values: map[string]string{"adopted": "v1", "changed": "v6", "leased": "v5"}},
 		consumer: Subscriber{Deliveries: []Delivery{
 			{Step: 1, Author: "a", Payload: "e1", Seq: 1}, {Step: 1, Author: "a", Payload: "e2", Seq: 2}, {Step: 2, Author: "wiped", From: 4, To: 5},
 		}},

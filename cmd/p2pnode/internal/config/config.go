@@ -95,8 +95,7 @@ func SettingsAndTables() []Setting { return settingsOf("", reflect.TypeFor[node.
 
 func settingsOf(prefix string, t reflect.Type) []Setting {
 	var all []Setting
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		switch key := f.Tag.Get(TOMLTag); {
 		case key == "-":
 		case f.Type.Kind() == reflect.Struct:

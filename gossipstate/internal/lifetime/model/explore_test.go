@@ -362,7 +362,7 @@ type explorer struct {
 func explore(t *testing.T, model string, f flaw) (states int, counterexample string) {
 	b := models[model]
 	x := explorer{stepsOf(b), maphash.MakeSeed(), map[uint64]bool{}}
-	s := state{network: network{size: b.nodes, flaw: f}, left: b}
+	s := state{size: b.nodes, flaw: f, left: b}
 	for _, name := range openings[model] {
 		i := slices.IndexFunc(x.steps, func(st step) bool { return st.name == name })
 		require.NotEqual(t, -1, i, "there is no step %q", name)

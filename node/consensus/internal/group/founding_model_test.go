@@ -30,7 +30,7 @@ type founder struct {
 }
 
 func (f *founder) publish() {
-	r := record{recordHead: recordHead{Store: f.store.Store, Created: f.store.Created, List: listHash(f.list), Group: f.store.Group}}
+	r := record{Store: f.store.Store, Created: f.store.Created, List: listHash(f.list), Group: f.store.Group}
 	f.published, f.seen[f.id] = append(f.published, r), r
 }
 
@@ -104,7 +104,7 @@ func TestAPinFollowsRostersAndSuccessorsOfTrustedVotersOnly(t *testing.T) {
 	a, b, c, stranger := testPeer(1), testPeer(2), testPeer(3), testPeer(9)
 	g, successor, other := ID{1}, ID{2}, ID{3}
 	says := func(group, predecessor ID, index uint64, voters ...peer.ID) record {
-		r := record{recordHead: recordHead{Store: 1, Group: group, Predecessor: predecessor}, roster: roster{Index: index}}
+		r := record{Store: 1, Group: group, Predecessor: predecessor, Index: index}
 		for i, p := range voters {
 			r.Seats = append(r.Seats, seat{Owner: ownerOf(p), Store: uint64(i + 1)})
 		}

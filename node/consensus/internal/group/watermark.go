@@ -32,9 +32,9 @@ func (h history) under(p acceptedGroup) history {
 	case p.group:
 		return h
 	case p.predecessor:
-		return history{Watermark: Watermark{Group: p.group, Index: h.Index}}
+		return history{Group: p.group, Index: h.Index}
 	}
-	return history{Watermark: Watermark{Group: p.group}}
+	return history{Group: p.group}
 }
 
 // notice returns the encoded notice, or nil if there is nothing to publish.

@@ -42,7 +42,7 @@ func raftFrame(t testing.TB, m *raftpb.Message) []byte {
 func TestVectorsOfTheProtocol(t *testing.T) {
 	a, b := testPeer(1), testPeer(2)
 	list := []peer.ID{a, b}
-	free := record{recordHead: recordHead{Store: 10, Created: 1 << 30, List: listHash(list)}}
+	free := record{Store: 10, Created: 1 << 30, List: listHash(list)}
 	id, ok := endorse(identity{Store: 10}, list, map[peer.ID]record{a: free, b: {recordHead: recordHead{Store: 11, Created: 1<<30 + 1, List: free.List}}})
 	require.True(t, ok)
 	first, err := decodeSnapshot(id.Founding)
@@ -62,7 +62,7 @@ func TestVectorsOfTheProtocol(t *testing.T) {
 		"heartbeat from B to A, term 2, commit 2":           raftFrame(t, heartbeat),
 		"request to add A":                                  encodeRequest(id.Group, frame{kindAdd, appendFixed(nil, ownerOf(a))}),
 		"tail: entry 7 of term 2, `follows`":                appendFixed(nil, recordTail{Commit: position{7, 2}, Follows: true}),
-		"notice of a lease":                                 history{Watermark: Watermark{Group: id.Group}, Leased: true}.notice(),
+		"notice of a lease":                                 history{Group: id.Group, Leased: true}.notice(),
 		"request `0b` of A, forwarded":                      encodeRequest(id.Group, frame{kindForward, append(appendFixed(nil, forwardHead{ownerOf(a), kindLeader}), 11)}),
 		"redirect to B":                                     frame{kindRedirect, appendFixed(nil, ownerOf(b))}.encode(),
 		"refusal `no`":                                      textFrame(kindRefused, errors.New("no")).encode(),
