@@ -137,9 +137,9 @@ func TestFlagsAcceptTypedForms(t *testing.T) {
 		for _, name := range []string{"status", "wait", "name"} {
 			f.String(name, "", "")
 		}
-		help := f.FlagUsages()
+		help := strings.ReplaceAll(f.FlagUsages(), "[=true|false]", "")
 		acceptTypedForms(cmd)
-		require.Equal(t, help, f.FlagUsages())
+		require.Equal(t, strings.Fields(help), strings.Fields(f.FlagUsages()))
 		require.NoError(t, f.Set(c.flag, c.text))
 		require.Equal(t, c.want, f.Lookup(c.flag).Value.String())
 		require.ErrorContains(t, f.Set("uint64", "-1"), "must not be negative")

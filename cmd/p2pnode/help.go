@@ -23,6 +23,7 @@ var helpRow = regexp.MustCompile(`^( +\S+(?: \S+)*  +)([^\s#].*)$`)
 // printHelp replaces cobra's help function. Usage lines and examples are not wrapped, so that they can be pasted.
 func (a *app) printHelp(c *cobra.Command, _ []string) {
 	width, _ := terminalSize(a.out)
+	c.Flags().VisitAll(acceptFlagForms) // cobra has just added --help, which pflag would show as --help[=true|false]
 	usage := c.UsageString()
 	before, after, found := strings.Cut(usage, "\nExamples:\n"+c.Example)
 	usage = wrapLines(before, width)

@@ -14,6 +14,15 @@ import (
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
 )
 
+func TestHelpShowsSwitchesWithoutAValue(t *testing.T) {
+	var out strings.Builder
+	root := (&app{out: &out, err: io.Discard}).rootCommand()
+	root.SetArgs([]string{"status", "--help"})
+	require.NoError(t, root.Execute())
+	require.Contains(t, out.String(), "-h, --help  ")
+	require.NotContains(t, out.String(), "[=")
+}
+
 func TestHelpFitsTheTerminalAndLosesNoWord(t *testing.T) {
 	for _, width := range []int{60, 80, 200} {
 		t.Setenv("COLUMNS", strconv.Itoa(width))

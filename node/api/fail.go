@@ -144,8 +144,7 @@ func fromHuma(m *huma.ErrorModel, op *huma.Operation) *Error {
 	e := problem(codeOfStatus(m.Status), m.Detail, "see /openapi.json")
 	switch m.Status {
 	case http.StatusRequestEntityTooLarge:
-		// huma rejects a body of exactly MaxBodyBytes, so the limit is one byte less.
-		e = valueTooLarge(fmt.Sprintf("the body is larger than %d bytes", op.MaxBodyBytes-1))
+		e = valueTooLarge(fmt.Sprintf("the body is larger than %d bytes", op.MaxBodyBytes))
 	case http.StatusUnprocessableEntity, http.StatusBadRequest, http.StatusUnsupportedMediaType:
 		e.Detail = "the request is not valid"
 		if len(m.Errors) == 0 {

@@ -3,7 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -50,20 +50,25 @@ type emptied struct{}
 
 // readObject decodes a JSON object. fields maps each field name to a pointer that receives its value.
 func readObject(text []byte, fields map[string]any) error {
-	in := json.NewDecoder(bytes.NewReader(text))
-	if begin, err := in.Token(); err != nil || begin != json.Delim('{') {
+	in := newTokenReader(bytes.NewBuffer(text))
+	if begin, err := in.ReadToken(); err != nil || begin.Kind() != '{' {
 		return errors.New("is not a JSON object")
 	}
+	// A syntax error explains more than the wrong field that it causes, so the syntax is checked first.
+	object, err := newTokenReader(bytes.NewBuffer(text)).ReadValue()
+	if err != nil {
+		return broken(err)
+	}
+	if len(bytes.Trim(text, " \t\r\n")) > len(object) {
+		return errors.New("is followed by extra data")
+	}
 	seen := map[string]bool{}
-	for in.More() {
-		name, raw, err := readMember(in)
-		if err != nil {
-			return err
-		}
+	for hasMore(in) {
+		token, _ := in.ReadToken() // the syntax is valid
+		name := token.String()
+		raw, _ := in.ReadValue()
 		field, known := fields[name]
 		switch {
-		case !known && !json.Valid(text): // the syntax error is the better explanation
-			return broken(json.Unmarshal(text, new(json.RawMessage)))
 		case !known:
 			return fmt.Errorf("has an unknown field %q", clip(name))
 		case seen[name]:
@@ -74,12 +79,6 @@ func readObject(text []byte, fields map[string]any) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if _, err := in.Token(); err != nil {
-		return broken(err)
-	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("is followed by extra data")
-	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if _, optional := fields[name].(**string); !seen[name] && !optional {
 			return fmt.Errorf("%s: is missing", name)
@@ -88,15 +87,16 @@ func readObject(text []byte, fields map[string]any) error {
 	return nil
 }
 
-func readMember(in *json.Decoder) (name string, raw json.RawMessage, err error) {
-	token, err := in.Token()
-	if err != nil {
-		return "", nil, broken(err)
-	}
-	if err := in.Decode(&raw); err != nil {
-		return "", nil, broken(err)
-	}
-	return token.(string), raw, nil // json.Decoder accepts only strings as names
+// newTokenReader returns a decoder that accepts the same syntax as package json. It does not remember names to find duplicates,
+// which would take more memory than their text.
+func newTokenReader(in io.Reader) *jsontext.Decoder {
+	return jsontext.NewDecoder(in, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+}
+
+// hasMore reports whether the current object or array has a further element. After a syntax error, the next read returns that error.
+func hasMore(in *jsontext.Decoder) bool {
+	kind := in.PeekKind()
+	return kind != jsontext.KindInvalid && kind != '}' && kind != ']'
 }
 
 // broken returns the error for text that is truncated or is not JSON.
@@ -108,7 +108,7 @@ func broken(err error) error {
 }
 
 // readField decodes one value into the pointer field. It accepts only the canonical encoding of the field's type.
-func readField(raw json.RawMessage, field any) error {
+func readField(raw jsontext.Value, field any) error {
 	switch field := field.(type) {
 	case *bool:
 		if *field = string(raw) == "true"; !*field && string(raw) != "false" {
@@ -142,11 +142,12 @@ func readField(raw json.RawMessage, field any) error {
 }
 
 // readString decodes a value that is encoded as a JSON string.
-func readString(raw json.RawMessage, field any) error {
-	var s string
-	if err := json.Unmarshal(raw, &s); err != nil || raw[0] != '"' {
+func readString(raw jsontext.Value, field any) error {
+	token, err := newTokenReader(bytes.NewBuffer(raw)).ReadToken()
+	if err != nil || token.Kind() != '"' {
 		return errors.New("must be a string")
 	}
+	s := token.String()
 	switch field := field.(type) {
 	case *string:
 		*field = s
@@ -170,20 +171,17 @@ func readString(raw json.RawMessage, field any) error {
 }
 
 // readSteps decodes a Merkle path of at most maxProofSteps steps.
-func readSteps(raw json.RawMessage, steps *[]ProofStep) error {
-	in := json.NewDecoder(bytes.NewReader(raw))
-	if begin, err := in.Token(); err != nil || begin != json.Delim('[') {
+func readSteps(raw jsontext.Value, steps *[]ProofStep) error {
+	in := newTokenReader(bytes.NewBuffer(raw))
+	if begin, err := in.ReadToken(); err != nil || begin.Kind() != '[' {
 		return errors.New("must be a list")
 	}
 	*steps = []ProofStep{}
-	for in.More() {
+	for hasMore(in) {
 		if len(*steps) == maxProofSteps {
 			return fmt.Errorf("has more than %d steps", maxProofSteps)
 		}
-		var element json.RawMessage
-		if err := in.Decode(&element); err != nil {
-			return broken(err)
-		}
+		element, _ := in.ReadValue() // readObject has checked the syntax
 		var step ProofStep
 		if err := readObject(element, map[string]any{"bit": &step.Bit, "sibling": &step.Sibling}); err != nil {
 			return fmt.Errorf("step %d: %w", len(*steps), err)

@@ -6,7 +6,8 @@ package api
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -52,9 +53,9 @@ func checkBodies(api huma.API) {
 // checkBody reads the body of r. If it is valid or empty, it can afterwards be read again.
 func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
 	var body bytes.Buffer
-	limited := &io.LimitedReader{R: r.Body, N: op.MaxBodyBytes}
+	limited := &io.LimitedReader{R: r.Body, N: op.MaxBodyBytes + 1}
 	c := bodyCheck{
-		in:      json.NewDecoder(io.TeeReader(limited, &body)),
+		in:      newTokenReader(io.TeeReader(limited, &body)),
 		schemas: api.OpenAPI().Components.Schemas,
 		path:    huma.NewPathBuffer([]byte("body"), len("body")),
 	}
@@ -84,7 +85,7 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
 
 // bodyCheck validates one JSON document token by token.
 type bodyCheck struct {
-	in       *json.Decoder
+	in       *jsontext.Decoder
 	schemas  huma.Registry
 	path     *huma.PathBuffer
 	result   huma.ValidateResult
@@ -95,7 +96,7 @@ func (c *bodyCheck) document(schema *huma.Schema) error {
 	if err := c.value(schema, false); err != nil {
 		return err
 	}
-	if _, err := c.in.Token(); !errors.Is(err, io.EOF) {
+	if _, err := c.in.ReadToken(); !errors.Is(err, io.EOF) {
 		return errors.New("more text follows the first value")
 	}
 	return nil
@@ -109,19 +110,20 @@ func (c *bodyCheck) value(schema *huma.Schema, optional bool) error {
 	for schema.Ref != "" {
 		schema = c.schemas.SchemaFromRef(schema.Ref)
 	}
-	token, err := c.in.Token()
-	_, composite := token.(json.Delim)
-	switch {
-	case err != nil:
-		return err
-	case token == json.Delim('[') && schema.Type == huma.TypeArray:
+	switch kind := c.in.PeekKind(); {
+	case kind == '[' && schema.Type == huma.TypeArray:
 		return c.array(schema)
-	case token == json.Delim('{') && schema.Type == huma.TypeObject:
+	case kind == '{' && schema.Type == huma.TypeObject:
 		return c.object(schema)
-	case composite:
+	case kind == '[' || kind == '{':
 		return c.stop("expected " + schema.Type)
-	case token != nil || !optional:
-		huma.Validate(c.schemas, schema, c.path, huma.ModeWriteToServer, token, &c.result)
+	}
+	var scalar any
+	if err := json.UnmarshalDecode(c.in, &scalar); err != nil {
+		return err
+	}
+	if scalar != nil || !optional {
+		huma.Validate(c.schemas, schema, c.path, huma.ModeWriteToServer, scalar, &c.result)
 	}
 	return nil
 }
@@ -141,8 +143,11 @@ func (c *bodyCheck) element(schema *huma.Schema) error {
 }
 
 func (c *bodyCheck) array(schema *huma.Schema) error {
+	if _, err := c.in.ReadToken(); err != nil {
+		return err
+	}
 	n := 0
-	for ; c.in.More(); n++ {
+	for ; hasMore(c.in); n++ {
 		if schema.MaxItems != nil && n == *schema.MaxItems {
 			return c.stop(fmt.Sprintf(validation.MsgExpectedMaxItems, n))
 		}
@@ -152,7 +157,7 @@ func (c *bodyCheck) array(schema *huma.Schema) error {
 		}
 		c.path.Pop()
 	}
-	if _, err := c.in.Token(); err != nil {
+	if _, err := c.in.ReadToken(); err != nil {
 		return err
 	}
 	if schema.MinItems != nil && n < *schema.MinItems {
@@ -162,26 +167,27 @@ func (c *bodyCheck) array(schema *huma.Schema) error {
 }
 
 func (c *bodyCheck) object(schema *huma.Schema) error {
+	if _, err := c.in.ReadToken(); err != nil {
+		return err
+	}
 	missing := slices.Clone(schema.Required)
-	for n := 0; c.in.More(); n++ {
+	for n := 0; hasMore(c.in); n++ {
 		if schema.MaxProperties != nil && n == *schema.MaxProperties {
 			return c.stop(fmt.Sprintf(validation.MsgExpectedMaxProperties, n))
 		}
-		token, err := c.in.Token()
+		token, err := c.in.ReadToken()
 		if err != nil {
 			return err
 		}
-		name := propertyName(schema, token.(string)) // a decoder takes only strings as names
+		name := propertyName(schema, token.String())
 		missing = slices.DeleteFunc(missing, func(required string) bool { return required == name })
-		parent := c.path.String()
 		c.path.Push(clip(name))
 		if err := c.member(schema, name); err != nil {
 			return err
 		}
-		c.path.Reset() // Pop would stop at a dot within the name
-		c.path.Push(parent)
+		c.path.Pop()
 	}
-	if _, err := c.in.Token(); err != nil {
+	if _, err := c.in.ReadToken(); err != nil {
 		return err
 	}
 	for _, name := range missing {

@@ -62,7 +62,7 @@ func (s *QuerySummary) Add(a QueryAnswer) {
 func (s *Server) registerQueries(api huma.API) {
 	op := operation(api, http.MethodPost, "/v1/queries/{name}", "query",
 		"Ask the live members and stream one answer or reason for each; the request body is the raw payload")
-	op.MaxBodyBytes = query.MaxPayload + 1 // huma refuses a body that fills the limit
+	op.MaxBodyBytes = query.MaxPayload
 	op.RequestBody = &huma.RequestBody{}
 	registerStream(api, op, map[string]any{eventAnswer: QueryAnswer{}, eventQueryDone: QuerySummary{}}, s.query)
 	op.RequestBody.Required = false // the payload may be empty

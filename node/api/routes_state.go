@@ -44,7 +44,7 @@ func (s *Server) registerState(api huma.API) {
 	huma.Register(api, one, s.get)
 	put := operation(api, http.MethodPut, "/v1/state/{key...}", "state-set",
 		"Set a key; the request body is the raw value")
-	put.MaxBodyBytes = wire.MaxValue + 1 // huma rejects a body of exactly MaxBodyBytes
+	put.MaxBodyBytes = wire.MaxValue
 	put.RequestBody = &huma.RequestBody{}
 	huma.Register(api, put, s.set)
 	put.RequestBody.Required = false // an empty value is valid

@@ -3,6 +3,8 @@ package input
 // This file words the errors about an input.
 
 import (
+	"encoding/json/jsontext"
+	"errors"
 	"strings"
 	"unicode/utf8"
 )
@@ -20,9 +22,12 @@ func Clip(text string, limit int) string {
 	return text[:cut] + mark
 }
 
-// JSONMistake returns the text of an error of package json, with the number of the limit that it leaves out.
+// JSONMistake returns the text of an error of package json or jsontext, with the number of the limit that they leave out.
 func JSONMistake(err error) string {
-	if strings.HasSuffix(err.Error(), "exceeded max depth") {
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && syntax.Err != nil {
+		err = syntax.Err // without the package's name and the path
+	}
+	if strings.HasSuffix(err.Error(), "exceeded max depth") { // neither package exports this error
 		return "values are nested more than 10000 levels deep"
 	}
 	return err.Error()
