@@ -34,8 +34,7 @@ func TestCompatGoAPI(t *testing.T) {
 	require.NoError(t, err)
 	current, absent := listGoAPI(t, "..")
 	require.Empty(t, absent, "documented names that do not exist")
-	lines := strings.Split(strings.TrimSpace(string(released)), "\n")
-	requireKept(t, slices.DeleteFunc(lines, onlyForOlderReleases.MatchString), current)
+	requireKept(t, strings.Split(strings.TrimSpace(string(released)), "\n"), current)
 }
 
 var supportedPackage = regexp.MustCompile(`^(discovery|nonce(/worker)?|node(/(api|client|consensus|handler|query))?|` +

@@ -33,11 +33,7 @@ func TestCompatInterface(t *testing.T) {
 		{"JSON output", listJSONOutput},
 	} {
 		t.Run(part.name, func(t *testing.T) {
-			kept := slices.DeleteFunc(part.list(testNet{t, released.o, released.l}), onlyForOlderReleases.MatchString)
-			for i, item := range kept {
-				kept[i] = decimalParameter.ReplaceAllString(item, "$1 string")
-			}
-			requireKept(t, kept, part.list(testNet{t, current.o, current.l}))
+			requireKept(t, part.list(testNet{t, released.o, released.l}), part.list(testNet{t, current.o, current.l}))
 		})
 	}
 	t.Run("metrics", func(t *testing.T) {
@@ -49,12 +45,6 @@ func TestCompatInterface(t *testing.T) {
 		})
 	})
 }
-
-// onlyForOlderReleases matches the items of release 0.7 that served downgrades, or members of releases before it.
-var onlyForOlderReleases = regexp.MustCompile(`state allow-rollback|cannot-roll-back|read-only-not-enforced|Backup\.WithoutIDs`)
-
-// decimalParameter matches the 64-bit parameters that release 0.7 described as integers. Requests have the same text as then.
-var decimalParameter = regexp.MustCompile(`^(\w+ /v1/(?:locks|sessions)/\S+ (?:query session|query token|path id) of type) integer$`)
 
 var (
 	helpCommand = regexp.MustCompile(`(?m)^  ([a-z][a-z0-9-]*) +[A-Z]`)

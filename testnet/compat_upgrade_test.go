@@ -70,7 +70,7 @@ func TestCompatHealthNamesAnOlderMemberAndKeepsItConnected(t *testing.T) {
 	gossip, err := pubsub.NewGossipSub(t.Context(), h)
 	require.NoError(t, err)
 	cfg := replica.DefaultConfig(n.l.network())
-	cfg.Description.Name, cfg.Description.Agent, cfg.PullOnly = "attic", "p2pnode/0.6.0", true
+	cfg.Description.Name, cfg.Description.Agent, cfg.PullOnly = "attic", "p2pnode/0.7.0", true
 	r, err := replica.New(h, gossip, cfg)
 	require.NoError(t, err)
 	done := make(chan error, 1)
@@ -79,7 +79,7 @@ func TestCompatHealthNamesAnOlderMemberAndKeepsItConnected(t *testing.T) {
 	n.cli("n1", "peers", "connect", fmt.Sprint(h.Addrs()[0], "/p2p/", h.ID()))
 	n.poll(n.within(soon), "the warning", func() (any, bool) {
 		out, _ := n.run("n1", "", "health", "--json")
-		return out, strings.Contains(out, "a release before 0.7: attic") && strings.Contains(out, "upgrade every node to 0.7 first")
+		return out, strings.Contains(out, "a release before 0.8: attic") && strings.Contains(out, "upgrade every node to 0.8 first")
 	})
 	n.cli("n1", "state", "set", "color", "teal", "--wait", "1")
 }

@@ -7,8 +7,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 all=(world churn detection loss overload curve conditions crowded lone rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
-release=10e4d7d5 # 0.7, as in compare/build.go
-ours=p2pnode${WITH_RELEASE:+,p2pnode-0.7}
+release=c934b4c5 # 0.8, as in compare/build.go
+ours=p2pnode${WITH_RELEASE:+,p2pnode-0.8}
 status=0
 
 # compare continues after a failed measurement, which its table reports.
@@ -57,9 +57,9 @@ step_idle() {
 	if [ -n "${WITH_RELEASE-}" ]; then
 		rm -rf "$programs/release" && mkdir "$programs/release"
 		git archive "$release" | tar -x -C "$programs/release"
-		go -C "$programs/release" build -o "$programs/p2pnode-0.7" ./cmd/p2pnode
+		go -C "$programs/release" build -o "$programs/p2pnode-0.8" ./cmd/p2pnode
 		# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.7" | sed 's/^p2pnode /p2pnode-0.7 /' &
+		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.8" | sed 's/^p2pnode /p2pnode-0.8 /' &
 	fi
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait

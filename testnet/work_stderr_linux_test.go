@@ -15,7 +15,7 @@ func TestStandardErrorReachesOnlyTheSubmitter(t *testing.T) {
 	const password = "only-on-the-worker"
 	n := upMixed(t, currentBinary(t), currentBinary(t), testbin.Release(t, testbin.Latest))
 	n.restartWithConfig("n1", cellScript("upload", "10m", "echo "+password+" >&2; exit 3"))
-	for submitter, readers := range map[string]map[string]bool{"n2": {"n1": true, "n2": true}, "n3": {"n1": true}} {
+	for submitter, readers := range map[string]map[string]bool{"n2": {"n1": true, "n2": true}, "n3": {"n1": true, "n3": true}} {
 		job := "of-" + submitter
 		n.cli(submitter, "work", "submit", "--name", job, "--program", "upload", "--range", "0:1", "--attempts", "1")
 		for _, name := range n.names() {

@@ -14,10 +14,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-// oldestMinor is that of release 0.7, the oldest whose nodes work beside this one.
-const oldestMinor = 7
+// oldestMinor is that of release 0.8, the oldest whose nodes work beside this one.
+const oldestMinor = 8
 
-// reportOlder warns of the live members that are known to run a release before 0.7.
+// reportOlder warns of the live members that are known to run a release before 0.8.
 func (o *Monitor) reportOlder(r *feature.Report) {
 	older := slices.DeleteFunc(slices.Clone(r.Members), func(m replica.Member) bool {
 		return m.Self || m.Status != "alive" || !isOlder(m, o.protocolsOf(m.ID))
@@ -25,8 +25,8 @@ func (o *Monitor) reportOlder(r *feature.Report) {
 	if len(older) == 0 {
 		return
 	}
-	p := feature.Warn("member-too-old", "members run a release before 0.7: "+feature.JoinLimited(older, feature.Label),
-		"upgrade them to 0.7 or later; from 0.6 or earlier, upgrade every node to 0.7 first, or stop all nodes for the upgrade")
+	p := feature.Warn("member-too-old", "members run a release before 0.8: "+feature.JoinLimited(older, feature.Label),
+		"upgrade every node to 0.8 first, or stop all nodes for the upgrade")
 	r.AddProblems(p)
 	r.Add(p.Check("releases"))
 }
@@ -40,7 +40,7 @@ func (o *Monitor) protocolsOf(id peer.ID) []protocol.ID {
 	return protocols
 }
 
-// isOlder reports whether there is evidence that m runs a release before 0.7. A missing protocol is none: a node that only pulls
+// isOlder reports whether there is evidence that m runs a release before 0.8. A missing protocol is none: a node that only pulls
 // serves no pushes, and one that starts can answer identify before it has registered any protocol.
 func isOlder(m replica.Member, protocols []protocol.ID) bool {
 	servesPush := func(versions ...string) bool {
@@ -51,6 +51,8 @@ func isOlder(m replica.Member, protocols []protocol.ID) bool {
 	}
 	version, isNode := strings.CutPrefix(m.Agent, "p2pnode/")
 	switch {
+	case isNode && strings.HasPrefix(version, "0.7.") && !strings.Contains(version, "-"):
+		return true // it serves the same protocols as later releases
 	case servesPush("4.0.0"):
 		return false // an application may give an embedded node a version of its own
 	case servesPush("1.0.0", "2.0.0", "3.0.0"):
