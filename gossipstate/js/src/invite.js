@@ -75,7 +75,7 @@ export function parseLink(text) {
   } catch (error) {
     const reason = /** @type {Error} */ (error).message
     throw new TypeError(`the link is mistyped or incomplete: ${reason}; ` +
-      "copy the whole line that 'p2pnode link' printed")
+      "copy the whole line that 'p2pnode link' printed", { cause: error })
   }
 }
 

@@ -341,7 +341,7 @@ export class Replicator {
     this.#lastTarget = target.toString()
     /** @type {Fetched[]} */
     const results = []
-    let complete = false, connection
+    let complete, connection
     try {
       connection = this.#connection = await this.#dial(target, signal)
       await this.#join(connection, signal)

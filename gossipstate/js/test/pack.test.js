@@ -36,10 +36,9 @@ test('the packed package works outside the checkout', async (t) => {
 
   const { nodes: [n1] } = await startTestnet(defer, 1)
   await n1.set('app/color', 'red')
-  await copyFile(join(packageDir, 'test/polyfill.js'), join(app, 'polyfill.js'))
   let output = ''
   const start = () => {
-    const child = spawn(process.execPath, ['--import', './polyfill.js', 'example.js', n1.tcp], { cwd: app }), exited = once(child, 'exit')
+    const child = spawn(process.execPath, ['example.js', n1.tcp], { cwd: app }), exited = once(child, 'exit')
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => { output += data })
     defer(() => { child.kill(); return exited })
     return child
