@@ -97,8 +97,15 @@ func TestCompatFixtureOfCanceledJobsKeepsTheNetworkAndTokenLimits(t *testing.T) 
 	t.Parallel()
 	n := openPacked(t, canceledFixtures, 1)
 	home := n.l.home("n1")
-	n.startTogether([]string{"n1"}, "--network=") // replaces the name that the testnet passes
-	require.Contains(t, n.cli("n1", "status"), n.l.network())
+	unnamed := command(t.Context(), n.l.binary, "run", "--home", home, "--profile", "local", "--listen", "/ip4/127.0.0.1/tcp/0")
+	unnamed.Env = environment()
+	require.NoError(t, unnamed.Start())
+	t.Cleanup(func() { _ = unnamed.Wait() }) // the end of the test interrupts it
+	n.poll(n.within(soon), "the remembered network", func() (any, bool) {
+		out, _ := n.run("n1", "", "status")
+		return out, strings.Contains(out, n.l.network())
+	})
+	n.cli("n1", "wait", "ready")
 	for line, want := range map[string]int{
 		"service register cron --port 80": 0,
 		"state set app/color red":         node.ExitRefused,
