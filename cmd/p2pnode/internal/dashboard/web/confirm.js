@@ -6,9 +6,12 @@ import { state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
 import { Dialog, field, html, Refusal, Waiting } from './widgets.js'
 
-/** @extends {Component<{question: Question}, {busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}>} */
+/** @typedef {{question: Question}} ConfirmProps */
+/** @typedef {{busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}} ConfirmState */
+
+/** @extends {Component<ConfirmProps, ConfirmState>} */
 class Confirm extends Component {
-  /** @type {{busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}} */
+  /** @type {ConfirmState} */
   state = { busy: false, replaced: this.props.question.replaced, warned: false }
 
   /** @param {MouseEvent} event */

@@ -138,7 +138,9 @@ function glyph(row, r, arrival) {
       <circle r=${labelled ? 8 : r} /><text y="4">${symbol}</text></g>`}`
 }
 
-/** @extends {Component<{}, {shown: string, frozen: boolean}>} */
+/** @typedef {{shown: string, frozen: boolean}} GraphState */
+
+/** @extends {Component<{}, GraphState>} */
 export class Graph extends Component {
   state = { shown: 'all', frozen: false }
   layout = new Layout()
@@ -147,6 +149,10 @@ export class Graph extends Component {
   /** The delay of each node's animation, kept so that a later arrival does not restart the others. */
   replay = { key: '', began: 0, delays: /** @type {Map<string, number>} */ (new Map()) }
   size = { width: 0, height: 0 }
+
+  get panel() {
+    return /** @type {Element} */ (document.getElementById('graph'))
+  }
 
   componentDidMount() {
     this.layout.simulation.on('tick', () => this.move())
@@ -162,10 +168,10 @@ export class Graph extends Component {
 
   /** Sets the coordinates in the DOM directly, which is cheap enough for every frame. */
   move() {
-    const svg = /** @type {Element} */ (this.base), at = this.layout.fit(this.size.width, this.size.height)
+    const { panel } = this, at = this.layout.fit(this.size.width, this.size.height)
     const point = (/** @type {string} */ id) => at.get(id)?.map((v) => v.toFixed(1)).join(' ') ?? '0 0'
-    for (const node of svg.querySelectorAll('.node')) node.setAttribute('transform', `translate(${point(node.getAttribute('data-id') ?? '')})`)
-    for (const path of svg.querySelectorAll('.drawing .edge')) {
+    for (const node of panel.querySelectorAll('.node')) node.setAttribute('transform', `translate(${point(node.getAttribute('data-id') ?? '')})`)
+    for (const path of panel.querySelectorAll('.drawing .edge')) {
       const own = this.edges.filter((e) => path.classList.contains(e.kind))
       path.setAttribute('d', own.map((e) => `M${point(e.source)}L${point(e.target)}`).join(''))
     }
@@ -173,7 +179,7 @@ export class Graph extends Component {
 
   /** Downloads the graph as an SVG file, with the styles copied into it. */
   save() {
-    const panel = /** @type {Element} */ (this.base), svg = /** @type {Element} */ (panel.querySelector('.drawing svg'))
+    const { panel } = this, svg = /** @type {Element} */ (panel.querySelector('.drawing svg'))
     const copy = /** @type {SVGElement} */ (svg.cloneNode(true)), copies = copy.querySelectorAll('*')
     svg.querySelectorAll('*').forEach((element, i) => {
       const style = getComputedStyle(element)

@@ -43,7 +43,10 @@ function WholeValue({ version: v }) {
  * @property {boolean} [warned] base was written by someone else during the edit
  */
 
-/** @extends {Component<{entry: OpenKey}, {picked?: string, draft?: Draft, failure?: Failure, busy?: boolean}>} */
+/** @typedef {{entry: OpenKey}} KeyProps */
+/** @typedef {{picked?: string, draft?: Draft, failure?: Failure, busy?: boolean}} KeyState */
+
+/** @extends {Component<KeyProps, KeyState>} */
 class KeyDialog extends Component {
   closed = false
 

@@ -4,7 +4,7 @@ import { sentence } from './format.js'
 import { act } from './server.js'
 import { state, update } from './store.js'
 import htm from './vendor/htm.module.js'
-import { Component, h } from './vendor/preact.module.js'
+import { Component, createRef, h } from './vendor/preact.module.js'
 
 export const html = htm.bind(h)
 
@@ -104,13 +104,17 @@ export const Waiting = ({ busy }) => busy && html`<span class="dim waiting" role
 /** @param {Event} event */
 export const field = (event) => /** @type {HTMLInputElement} */ (event.currentTarget)
 
+/** @typedef {{title: string, kind?: string, mayClose?: () => boolean, onClose: () => void}} DialogProps */
+
 /**
  * A modal dialog that is open while it is rendered. A form with method="dialog" or Escape closes it.
- * @extends {Component<{title: string, kind?: string, mayClose?: () => boolean, onClose: () => void}>}
+ * @extends {Component<DialogProps>}
  */
 export class Dialog extends Component {
+  dialog = createRef()
+
   get element() {
-    return /** @type {HTMLDialogElement} */ (this.base)
+    return /** @type {HTMLDialogElement} */ (this.dialog.current)
   }
 
   componentDidMount() {
@@ -126,7 +130,7 @@ export class Dialog extends Component {
   /** A browser lets a page refuse Escape only once in a row. After that the dialog closes, and has to be opened again. */
   render() {
     const { title, kind, onClose, children } = this.props
-    return html`<dialog class=${kind} aria-label=${title} onClose=${() => this.mayClose() ? onClose() : this.element.showModal()}
+    return html`<dialog ref=${this.dialog} class=${kind} aria-label=${title} onClose=${() => this.mayClose() ? onClose() : this.element.showModal()}
         onCancel=${(/** @type {Event} */ e) => e.cancelable && !this.mayClose() && e.preventDefault()}>
       <header><h2>${title}</h2><button type="button" onClick=${() => this.mayClose() && this.element.close()}>Close</button></header>
       ${children}
@@ -134,16 +138,20 @@ export class Dialog extends Component {
   }
 }
 
+/** @typedef {{kind: string, label: string, draw: (width: number, height: number) => Children}} DrawingProps */
+/** @typedef {{width: number, height: number}} Size */
+
 /**
  * An SVG drawing in pixels, which fills its box.
- * @extends {Component<{kind: string, label: string, draw: (width: number, height: number) => Children}, {width: number, height: number}>}
+ * @extends {Component<DrawingProps, Size>}
  */
 export class Drawing extends Component {
   state = { width: 0, height: 0 }
+  box = createRef()
   observer = new ResizeObserver(([{ contentRect }]) => this.setState({ width: contentRect.width, height: contentRect.height }))
 
   componentDidMount() {
-    this.observer.observe(/** @type {Element} */ (this.base))
+    this.observer.observe(/** @type {Element} */ (this.box.current))
   }
 
   componentWillUnmount() {
@@ -152,7 +160,7 @@ export class Drawing extends Component {
 
   render() {
     const { width, height } = this.state, { kind, label, draw } = this.props
-    return html`<div class="drawing ${kind}">
+    return html`<div ref=${this.box} class="drawing ${kind}">
       <svg width=${width} height=${height} role="group" aria-label=${label}>${width > 0 && draw(width, height)}</svg>
     </div>`
   }
