@@ -200,7 +200,7 @@ func decodeJob(value []byte) (Job, error) {
 	case j.Cell > 0 && j.Cells().Count() > MaxCells:
 		return Job{}, refuse(TooManyCells, "%d cells, at most %d", j.Cells().Count(), MaxCells)
 	}
-	if err := j.Validate(); err != nil {
+	if err := j.validateReceived(); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)
 	}
 	return j, nil

@@ -5,8 +5,9 @@ import (
 	"maps"
 	"slices"
 	"time"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 // Limits on a definition, which are checked before anything is stored.
@@ -81,6 +82,19 @@ func (j *Job) Cells() Cells { return newCells(j.Range, j.Cell) }
 
 // Validate checks a complete definition, except for the parts that depend on its kind.
 func (j *Job) Validate() error {
+	if err := j.validateReceived(); err != nil {
+		return err
+	}
+	for _, c := range j.Name {
+		if !charset.Portable(c) {
+			return fmt.Errorf("name %q contains %U, which is not in Unicode 15.0, so some nodes would ignore the job", j.Name, c)
+		}
+	}
+	return nil
+}
+
+// validateReceived is Validate for a job that is already published. Its name may have characters of any version of Unicode.
+func (j *Job) validateReceived() error {
 	switch {
 	case !validKindName(j.Kind):
 		return fmt.Errorf("kind %.40q: want 1 to %d of a-z, 0-9 and -", j.Kind, maxKindName)
@@ -127,7 +141,7 @@ func validateName(name string) error {
 		return fmt.Errorf("name %q is not UTF-8", name)
 	}
 	for _, c := range name {
-		if !unicode.IsPrint(c) {
+		if charset.Unprintable(c) {
 			return fmt.Errorf("name %q contains the unprintable character %q", name, c)
 		}
 	}

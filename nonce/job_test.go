@@ -138,3 +138,32 @@ func TestNewJobIsRejectedIfItsCellsExceedWorkersRecordLimits(t *testing.T) {
 	room := MaxSegment - len(EncodeDone(Segment{Results: MaxResults})) - len("99999,") // bytes that a segment holds at least when the next cell does not fit
 	require.LessOrEqual(t, sureCells*len("99999,"), (MaxSegments-1)*room)
 }
+
+// U+1FAE9 is printable since Go 1.27, and U+50000 in no version so far.
+func TestReadersAcceptNewerCharactersThanWritersUse(t *testing.T) {
+	for _, text := range []string{"a\U0001fae9", "a\U00050000"} {
+		j := hundred(func(j *Job) { j.Name = text })
+		require.ErrorContains(t, j.Validate(), "not in Unicode 15.0")
+		received, err := decodeJob(EncodeJob(&j))
+		require.NoError(t, err)
+		require.Equal(t, text, received.Name)
+
+		require.Equal(t, "a ", failureText(text))
+		_, err = DecodeLease(EncodeLease(Lease{Program: ProgramLease{Error: text}}))
+		require.NoError(t, err)
+		_, err = readRuns([]runJSON{{Error: text}})
+		require.NoError(t, err)
+	}
+}
+
+func TestReadersRefuseUnprintableCharacters(t *testing.T) {
+	for _, text := range []string{"a\x1b", "a\u202e", "a\u00a0"} {
+		j := hundred(func(j *Job) { j.Name = text })
+		_, err := decodeJob(EncodeJob(&j))
+		require.ErrorContains(t, err, "unprintable")
+		_, err = DecodeLease(EncodeLease(Lease{Program: ProgramLease{Error: text}}))
+		require.ErrorContains(t, err, "not printable")
+		_, err = readRuns([]runJSON{{Error: text}})
+		require.ErrorContains(t, err, "not printable")
+	}
+}

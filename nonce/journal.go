@@ -58,6 +58,13 @@ func (f Failure) clipped() Failure {
 	return f
 }
 
+// valid reports whether a reader accepts f.
+func (f Failure) valid() bool {
+	clipped := f.clipped()
+	clipped.Cause = f.Cause // a reader accepts more characters than clipped keeps
+	return f == clipped && isFailureText(f.Cause)
+}
+
 // StderrTail returns the valid UTF-8 in the last MaxStderr bytes of text.
 func StderrTail(text string) string {
 	return strings.ToValidUTF8(text[max(len(text)-MaxStderr, 0):], "")
@@ -140,7 +147,7 @@ func writeRun(r Run) runJSON {
 func readRuns(all []runJSON) (runs []Run, err error) {
 	for _, v := range all {
 		f := Failure{Cause: v.Error, ExitStatus: int(v.Exit), Stderr: v.Stderr, Sealed: string(v.Sealed), Died: v.Died, NoRoom: v.NoRoom}
-		if f != f.clipped() || len(v.Output) > MaxItemOutput || v.Cell >= MaxCells {
+		if !f.valid() || len(v.Output) > MaxItemOutput || v.Cell >= MaxCells {
 			return nil, refuse(Malformed, "the run of cell %d exceeds a limit, or its error is not printable", uint64(v.Cell))
 		}
 		r := Run{Cell: uint64(v.Cell), Output: string(v.Output), Failure: f, Took: durationOf(v.Took)}

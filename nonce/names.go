@@ -2,7 +2,9 @@ package nonce
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -16,51 +18,23 @@ func checkNames(value []byte) error {
 	if !utf8.Valid(value) {
 		return refuse(Malformed, "value is not UTF-8")
 	}
-	var open []map[string]bool // for each open object, the names seen so far; nil for a list
-	isName := false            // the next token is a name
-	d := json.NewDecoder(bytes.NewReader(value))
-	d.UseNumber()
+	d := jsontext.NewDecoder(bytes.NewBuffer(value), jsontext.AllowInvalidUTF8(true)) // which includes an escaped lone surrogate
 	for {
-		token, err := d.Token()
+		token, err := d.ReadToken()
+		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+			return refuse(Malformed, "name %.40q appears twice in one object", syntax.JSONPointer.LastToken())
+		}
 		if err != nil {
 			return nil // end of input, or invalid JSON, for which decoding gives a better error
 		}
-		switch token := token.(type) {
-		case json.Delim:
-			switch token {
-			case '{':
-				open = append(open, map[string]bool{})
-			case '[':
-				open = append(open, nil)
-			default:
-				open = open[:len(open)-1]
-			}
-			if len(open) > maxDepth {
-				return refuse(TooLarge, "value is nested more than %d levels deep", maxDepth)
-			}
-		case string:
-			if isName {
-				if err := checkName(token, open[len(open)-1]); err != nil {
-					return err
-				}
-				isName = false
-				continue // the next token is the field's value
-			}
+		if d.StackDepth() > maxDepth {
+			return refuse(TooLarge, "value is nested more than %d levels deep", maxDepth)
 		}
-		isName = len(open) > 0 && open[len(open)-1] != nil
+		parent, tokens := d.StackIndex(d.StackDepth())
+		if isName := parent == '{' && tokens%2 == 1; isName && strings.ContainsFunc(token.String(), notInName) {
+			return refuse(Malformed, "name %.40q has characters other than a-z, 0-9 and _", token.String())
+		}
 	}
 }
 
-// checkName validates a field name and adds it to the names seen in its object.
-func checkName(name string, seen map[string]bool) error {
-	for i := range len(name) {
-		if c := name[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' {
-			return refuse(Malformed, "name %.40q has characters other than a-z, 0-9 and _", name)
-		}
-	}
-	if seen[name] {
-		return refuse(Malformed, "name %.40q appears twice in one object", name)
-	}
-	seen[name] = true
-	return nil
-}
+func notInName(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 // Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. Everything that its methods
@@ -56,7 +58,7 @@ func (c *Catalog) Services() []*Service {
 func (c *Catalog) Nodes() []*Node { return c.nodes }
 
 // Node returns the member with the given ID or name, in any letter case, or nil. Of several with that name it prefers one that is up.
-func (c *Catalog) Node(nameOrID string) *Node { return c.named[strings.ToLower(nameOrID)] }
+func (c *Catalog) Node(nameOrID string) *Node { return c.named[charset.Lower(nameOrID)] }
 
 // Self returns the node whose view this is, or nil if no update has named it.
 func (c *Catalog) Self() *Node { return c.self }
@@ -186,7 +188,7 @@ func (c *Catalog) indexNodes() {
 		if n.NameTaken {
 			continue
 		}
-		name := strings.ToLower(n.Name)
+		name := charset.Lower(n.Name)
 		if other := c.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {
 			c.named[name] = n
 		}

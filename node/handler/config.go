@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -17,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
@@ -100,7 +100,7 @@ func Check(all []Config, topics []string, trusted bool) (faults []Fault) {
 		}
 		earlier := func(same func(Config) bool) bool { return slices.ContainsFunc(all[:i], same) }
 		kind, _ := c.trigger()
-		printable := utf8.ValidString(c.Name) && !strings.ContainsFunc(c.Name, func(r rune) bool { return !unicode.IsPrint(r) })
+		printable := utf8.ValidString(c.Name) && !strings.ContainsFunc(c.Name, charset.Unprintable)
 		require(len(c.Name) <= maxName && printable, "name", strconv.Quote(c.Name), fmt.Sprintf("must be at most %d bytes of printable text", maxName))
 		if kind == onQuery && earlier(func(o Config) bool { return o.On == c.On }) {
 			require(false, "on", strconv.Quote(c.On), "an earlier handler answers this query already")

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 const (
@@ -33,8 +34,7 @@ const (
 const defaultCheckPrefix = "service:"
 
 var (
-	plainID     = regexp.MustCompile(`^[\w.:/@+=,\[\]-]{1,255}$`)
-	printableID = regexp.MustCompile(`^[^\pC\p{Zl}\p{Zp}]+$`) // a counted repetition of this class would take 5 MB
+	plainID = regexp.MustCompile(`^[\w.:/@+=,\[\]-]{1,255}$`)
 	// reservedCheckID matches the checks that describe a node or maintenance.
 	reservedCheckID = regexp.MustCompile(`^(` + livenessID + `$|_node_maintenance|_service_maintenance)`)
 	notLabel        = regexp.MustCompile(`[^a-z0-9]+`)
@@ -112,7 +112,8 @@ func checksIn(e *service.Entry) (all []namedCheck) {
 // isCheckID reports whether a check may have id. It is often the check's name, so it may have spaces and quotes.
 func isCheckID(id string) bool {
 	const maxLength = 255
-	return utf8.RuneCountInString(id) <= maxLength && printableID.MatchString(id) && !reservedCheckID.MatchString(id)
+	printable := id != "" && !strings.ContainsFunc(id, charset.Control)
+	return printable && utf8.RuneCountInString(id) <= maxLength && !reservedCheckID.MatchString(id)
 }
 
 // metaOf returns the metadata that the instance's application has set.

@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
@@ -162,7 +162,7 @@ func (v *faults) tagName(name, shown string) {
 
 // Printable reports whether s is valid UTF-8 without spaces or control characters, so that it fits in a table cell.
 func Printable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return r == ' ' || charset.Unprintable(r) })
 }
 
 // withReservedTags returns a copy of tags with the reserved tags that the configuration implies.

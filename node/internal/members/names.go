@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -19,7 +19,7 @@ func duplicateNames(members []replica.Member, holderOf func(name string) string)
 	users := map[string][]replica.Member{}
 	for _, m := range members {
 		if m.Name != "" && feature.Running(m) {
-			name := strings.ToLower(m.Name)
+			name := charset.Lower(m.Name)
 			users[name] = append(users[name], m)
 		}
 	}
