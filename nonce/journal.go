@@ -39,7 +39,7 @@ type Failure struct {
 	Cause      string // at most MaxFailureText bytes of printable text
 	ExitStatus int    // as a shell reports it; 0 if the program did not exit by itself, or if its output was invalid
 	Stderr     string // the end of standard error: at most MaxStderr bytes of UTF-8, which may include control characters
-	Sealed     string // Stderr, encrypted for the worker and the submitter; only workers before release 0.8 publish Stderr itself
+	Sealed     string // Stderr, encrypted for the worker and the submitter; only records from before release 0.8 have Stderr itself
 	Stdout     string // what the program printed for an item of a list; any data
 	StdoutCut  bool   // Stdout is only the beginning of that
 	Died       bool   // the worker died during the run

@@ -108,9 +108,6 @@ func (v view) outcomePages(p Progress, standalone bool) [][]byte {
 	default:
 		pages = resultPages(p.Found)
 	}
-	if h.canceled {
-		pages = append(pages, j.disguiseAsFailed(&h)...)
-	}
 	return encodeSummed(h, pages)
 }
 
@@ -279,7 +276,7 @@ func (j *job) checkOutcome(o *outcome) error {
 	}
 	o.cells = o.cells.Union(NewRangeSet(cells...))
 	if o.canceled {
-		o.failed = RangeSet{} // see disguiseAsFailed
+		o.failed = RangeSet{} // records that release 0.8 has stored list an open cell there
 	}
 	if j.program() != nil {
 		if err := j.readProgramPages(o); err != nil {
@@ -311,7 +308,7 @@ func (j *job) checkOutcome(o *outcome) error {
 	case o.split && (o.state == Done || o.state == Exhausted):
 		o.state = Failed
 	case o.state == Failed && j.program() == nil && o.done+j.cells.numbers(o.failed) == j.def.Range.Len():
-		o.cells = NewRangeSet(j.cells.run()).Subtract(o.failed) // release 0.7 lists no done cells of a search
+		o.cells = NewRangeSet(j.cells.run()).Subtract(o.failed) // records that release 0.7 has stored list no done cells
 	}
 	return nil
 }

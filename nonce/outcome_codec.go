@@ -52,9 +52,8 @@ type outcomeJSON struct {
 }
 
 type outcomeRunsJSON struct {
-	Worker   string    `json:"worker"`
-	Runs     []runJSON `json:"runs"`
-	Canceled bool      `json:"canceled,omitempty"` // see disguiseAsFailed
+	Worker string    `json:"worker"`
+	Runs   []runJSON `json:"runs"`
 }
 
 type pageSum [sha256.Size]byte
@@ -147,6 +146,7 @@ func decodeOutcomePage(value []byte) (page outcomePage, err error) {
 		outcomeRunsJSON
 		inputJSON
 		savedPageJSON
+		Canceled bool `json:"canceled"` // a page without meaning, in records that release 0.8 has stored
 	}
 	switch err = decode(value, MaxValue, &v); {
 	case err != nil, v.Canceled:

@@ -6,7 +6,6 @@ package nonce
 // searched or left.
 
 import (
-	"encoding/hex"
 	"slices"
 	"time"
 )
@@ -62,20 +61,6 @@ func (j *job) keptAsCanceled(done uint64) bool {
 		}
 	}
 	return false
-}
-
-// disguiseAsFailed makes release 0.7 read the record of a canceled job as that of a failed one, so that its workers stop. That takes a
-// failed cell in the head and, in an exec job, a page with a failed run, which is returned. Later releases ignore both.
-func (j *job) disguiseAsFailed(h *outcomeHead) (pages [][]byte) {
-	left := j.left()
-	if !h.failed.Empty() || left.Empty() {
-		return nil
-	}
-	if h.failed = left.lowest(1); j.program() == nil {
-		return nil
-	}
-	run := runJSON{Cell: decimal(left.runs[0].Start), Error: "the job was cancelled"}
-	return [][]byte{encode(outcomeRunsJSON{Worker: hex.EncodeToString(j.submitter[:]), Runs: []runJSON{run}, Canceled: true})}
 }
 
 // Retry returns the pages of the outcome record with which the submitter continues the defined job id, a canceled search or an

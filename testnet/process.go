@@ -68,7 +68,7 @@ func writePID(f *os.File, pid int) error {
 	return err
 }
 
-// readPID returns what writePID wrote. pid is 0 if the file holds none, and space is empty in a file of release 0.7.
+// readPID returns what writePID wrote. pid is 0 if the file holds none.
 func readPID(file string) (pid int, space string) {
 	text, _ := os.ReadFile(file) // a missing file holds none
 	if _, err := fmt.Sscanf(string(text), "%d\n", &pid); err != nil {
@@ -83,7 +83,7 @@ func findProcess(home string) (process, error) {
 	file := filepath.Join(home, pidFile)
 	for began := time.Now(); time.Since(began) < pidWait; time.Sleep(pollProcess) {
 		pid, space := readPID(file)
-		local := space != "" && space == pidSpace() || hasOpen(pid, file)
+		local := space != "" && space == pidSpace()
 		held, err := isHeld(file)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return process{}, err

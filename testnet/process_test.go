@@ -97,24 +97,20 @@ func TestLockedPIDFileWithoutAValidPID(t *testing.T) {
 // The lock is held, as by a node in another container, and the pid is that of another program here.
 func TestPIDFromElsewhereIsNotSignalled(t *testing.T) {
 	foreign := startHelper(t, "wait")
-	for name, format := range map[string]string{"another PID namespace": "%d\nelsewhere\n", "a file of release 0.7": "%d\n"} {
-		t.Run(name, func(t *testing.T) {
-			home := t.TempDir()
-			pid, err := createPIDFile(home)
-			require.NoError(t, err)
-			defer pid.Close()
-			fmt.Fprintf(pid, format, foreign.pid)
-			p, err := findProcess(home)
-			require.NoError(t, err)
-			synctest.Test(t, func(t *testing.T) {
-				_, stopErr := stop(t.Context(), time.Second, []process{p})
-				for _, err := range []error{stopErr, kill(p), p.setPaused(true)} {
-					requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
-				}
-			})
-			require.True(t, foreign.alive())
-		})
-	}
+	home := t.TempDir()
+	pid, err := createPIDFile(home)
+	require.NoError(t, err)
+	defer pid.Close()
+	fmt.Fprintf(pid, "%d\nelsewhere\n", foreign.pid)
+	p, err := findProcess(home)
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		_, stopErr := stop(t.Context(), time.Second, []process{p})
+		for _, err := range []error{stopErr, kill(p), p.setPaused(true)} {
+			requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
+		}
+	})
+	require.True(t, foreign.alive())
 }
 
 func TestLookingForANodeDoesNotKeepOneFromStarting(t *testing.T) {

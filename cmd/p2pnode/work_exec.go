@@ -3,7 +3,6 @@ package main
 // This file holds what the work commands do differently for exec jobs.
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -159,7 +158,7 @@ func cellUnitOf(j api.Job) string {
 
 // leftOf counts the cells or items that a failed or cancelled job has not completed.
 func leftOf(j api.Job) string {
-	left := cmp.Or(uint64(j.LeftCells), uint64(len(j.Failed))) // a node of release 0.7 reports only the latter
+	left := uint64(j.LeftCells)
 	if hasList(j) {
 		left = uint64(j.Total - j.Done)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// deleteDefinition withdraws a job as the retention does, and as release 0.7 cancels one.
+// deleteDefinition withdraws a job as the retention does.
 func deleteDefinition(t *testing.T, p *peer, id nonce.JobID) {
 	require.NoError(t, p.node.Put(t.Context(), Write{Key: definitionKey(id), Delete: true}))
 }
