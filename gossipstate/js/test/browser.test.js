@@ -37,6 +37,6 @@ test('a page sees a key change', { skip }, async (t) => {
     await cli('testnet', 'kill', 'n1')
     await n2.set('color', 'after')
     await shows('after')
-    assert.match(log.join('\n'), /can't sync with \S+: the WebSocket to \S+ failed/)
+    assert.match(log.join('\n'), /can't sync with \S+: .*the WebSocket to \S+ failed: check that the node is running/)
   })
 })
