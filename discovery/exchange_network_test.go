@@ -115,8 +115,7 @@ func TestSixNodesReconnectWithin10sAfter75sPartition(t *testing.T) {
 		for range 5 {
 			half := halves
 			c.split.Store(&half)
-			time.Sleep(75 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(75 * time.Second)
 			require.False(t, connected(c.nodes, 1), "the connections are gone")
 			c.split.Store(nil)
 			healed := time.Now()
@@ -289,8 +288,7 @@ func TestAHostOfAnotherNetworkIsNotDialledInATightLoop(t *testing.T) {
 			time.AfterFunc(100*time.Millisecond, func() { conn.Close() }) // after identify has completed
 		}})
 		n.found.Add(peer.AddrInfo{ID: stranger.ID(), Addrs: stranger.Addrs()})
-		time.Sleep(10 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Minute)
 		require.LessOrEqual(t, n.found.Counters().DialsOK, uint64(12))
 	})
 }
@@ -308,8 +306,7 @@ func TestOversizedRecordIsCountedAndNotForwarded(t *testing.T) {
 		require.NoError(t, n.Connect(t.Context(), peer.AddrInfo{ID: wordy.ID(), Addrs: wordy.Addrs()[:1]}))
 		other := c.exchanging(c.host(2))
 		require.NoError(t, other.Connect(t.Context(), peer.AddrInfo{ID: n.ID(), Addrs: n.Addrs()}))
-		time.Sleep(10 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Minute)
 		require.NotZero(t, n.found.Counters().Dropped.Record)
 		require.NotZero(t, other.found.Counters().Exchanges)
 		require.Zero(t, other.found.Counters().RecordsTaken)
@@ -328,8 +325,7 @@ func TestIdleStreamsOfOnePeerDoNotBlockOtherPeers(t *testing.T) {
 				_, err = s.Write(nil) // negotiate the protocol, but send no request
 				require.NoError(t, err)
 			}
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 		}
 		open(c.host(1), 30)
 		require.Equal(t, uint64(30-serveBurst), n.found.Counters().ServeRefused)
@@ -339,8 +335,7 @@ func TestIdleStreamsOfOnePeerDoNotBlockOtherPeers(t *testing.T) {
 		require.Equal(t, uint64(30-serveBurst), n.found.Counters().ServeRefused, "the others have room")
 		open(c.host(5), 1)
 		require.Equal(t, uint64(30-serveBurst+1), n.found.Counters().ServeRefused, "now all is taken")
-		time.Sleep(exchangeTimeout)
-		synctest.Wait()
+		synctest.Sleep(exchangeTimeout)
 		require.Equal(t, uint64(maxServing), n.found.Counters().ServeFailed)
 		require.Zero(t, n.found.connector.Load().serves.Load())
 	})
@@ -377,8 +372,7 @@ func TestLoopbackAddressInRemotePeersOwnRecordIsIgnored(t *testing.T) {
 			return []ma.Multiaddr{ma.StringCast("/ip4/127.0.0.1/udp/8000/quic-v1"), own}
 		})))
 		require.NoError(t, n.Connect(t.Context(), peer.AddrInfo{ID: far.ID(), Addrs: []ma.Multiaddr{own}}))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		var signed []ma.Multiaddr
 		require.True(t, n.found.connector.Load().do(t.Context(), func() {
 			signed = slices.Clone(n.found.connector.Load().table.byPeer[far.ID()].signed)

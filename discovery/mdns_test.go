@@ -51,8 +51,7 @@ func TestNodeWithEnoughNeighboursRarelyQueriesMDNS(t *testing.T) {
 
 		time.Sleep(mdnsInterval/2 + time.Second)
 		require.Equal(t, int32(2), asked.Load(), "networks that formed apart find each other")
-		time.Sleep(mdnsAskFor)
-		synctest.Wait()
+		synctest.Sleep(mdnsAskFor)
 		require.Zero(t, asking.Load())
 
 		neighbours(64, d.cfg.Low/2-1)

@@ -185,8 +185,7 @@ func TestCountersReflectDiscoveryActivity(t *testing.T) {
 		started := time.Now()
 		c.start(4)
 		within(t, 15*time.Second, "everyone found everyone", func() bool { return connected(c.nodes, 3) })
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		for _, n := range c.nodes {
 			got := n.found.Counters()
 			require.Equal(t, 3, got.Neighbours)
@@ -227,12 +226,10 @@ func TestDHTIsIdleOnceTheNetworkHasFormed(t *testing.T) {
 		const size = 32 // the first node has more peers than fit in a bucket
 		c.start(size, func() libp2p.Option { return libp2p.BandwidthReporter(&count) })
 		within(t, 15*time.Second, "one component", func() bool { return connected(c.nodes, 4) })
-		time.Sleep(time.Minute) // until all nodes have stored their records
-		synctest.Wait()
+		synctest.Sleep(time.Minute) // until all nodes have stored their records
 		began := count.sent.Load()
 		require.NotZero(t, began)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Less(t, count.sent.Load()-began, int64(size*3000), "some lookups at most")
 	})
 }
@@ -354,8 +351,7 @@ func TestOneNodeDialsAtOnceAndTheOtherLater(t *testing.T) {
 		// Both find each other in the same moment: one connection, made by the first.
 		first.found.Add(peer.AddrInfo{ID: second.ID(), Addrs: second.Addrs()})
 		second.found.Add(peer.AddrInfo{ID: first.ID(), Addrs: first.Addrs()})
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		require.Equal(t, uint64(1), first.found.Counters().DialsOK)
 		require.Zero(t, second.found.Counters().DialsOK)
 		require.Len(t, second.Network().ConnsToPeer(first.ID()), 1)
@@ -367,8 +363,7 @@ func TestOneNodeDialsAtOnceAndTheOtherLater(t *testing.T) {
 			d, o = o, d
 		}
 		d.found.Add(peer.AddrInfo{ID: o.ID(), Addrs: o.Addrs()})
-		time.Sleep(900 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(900 * time.Millisecond)
 		require.Zero(t, d.degree([]*node{o}))
 		within(t, 1500*time.Millisecond, "the second dials too", func() bool { return d.degree([]*node{o}) == 1 })
 	})

@@ -75,8 +75,6 @@ func loops(t *testing.T, r *fakeRouter, test func(t *testing.T, d *Discovery, wa
 	})
 }
 
-func after(d time.Duration) { time.Sleep(d); synctest.Wait() }
-
 // longestGap returns the longest interval between consecutive times.
 func longestGap(times []time.Time) time.Duration {
 	var longest time.Duration
@@ -91,7 +89,7 @@ func TestRecordIsRenewedWellBeforeExpiryOverSevenDays(t *testing.T) {
 	loops(t, r, func(t *testing.T, d *Discovery, _ func()) {
 		started := time.Now()
 		d.count.neighbours.Store(8)
-		after(7 * 24 * time.Hour)
+		synctest.Sleep(7 * 24 * time.Hour)
 		require.LessOrEqual(t, r.advertised[0].Sub(started), firstAdvertise)
 		require.LessOrEqual(t, r.advertised[1].Sub(r.advertised[0]), firstRenewal, "the next soon, while the network settles")
 		require.LessOrEqual(t, longestGap(append(r.advertised, time.Now())), recordTTL/3)
@@ -104,16 +102,16 @@ func TestRecordIsRenewedWellBeforeExpiryOverSevenDays(t *testing.T) {
 func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.T) {
 	r := &fakeRouter{peers: 1}
 	loops(t, r, func(t *testing.T, d *Discovery, wake func()) {
-		after(7 * 24 * time.Hour)
+		synctest.Sleep(7 * 24 * time.Hour)
 		require.LessOrEqual(t, longestGap(r.lookedUp), maxRetry)
 		require.LessOrEqual(t, r.lookedUp[1].Sub(r.lookedUp[0]), 2*lookupDelay)
 		require.Less(t, len(r.lookedUp), 7*24*240+20, "no more often than every 15 s")
 
 		d.count.neighbours.Store(8)
 		wake()
-		after(maxRetry)
+		synctest.Sleep(maxRetry)
 		r.set(func() { r.lookedUp = nil })
-		after(4 * time.Hour)
+		synctest.Sleep(4 * time.Hour)
 		require.GreaterOrEqual(t, len(r.lookedUp), 8, "none is of its own choice: it goes on")
 		require.LessOrEqual(t, r.lookedUp[1].Sub(r.lookedUp[0]), 4*time.Minute)
 		require.Less(t, len(r.lookedUp), 18, "less and less often, for there may be nobody else")
@@ -121,23 +119,23 @@ func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.
 		d.count.chosen.Store(4)
 		wake()
 		r.set(func() { r.lookedUp = nil })
-		after(24 * time.Hour)
+		synctest.Sleep(24 * time.Hour)
 		require.LessOrEqual(t, longestGap(r.lookedUp), d.cfg.LookupInterval)
 		require.Less(t, len(r.lookedUp), 24*2+2)
 
 		d.count.chosen.Store(1)
 		wake()
 		r.set(func() { r.lookedUp = nil })
-		after(maxRetry)
+		synctest.Sleep(maxRetry)
 		require.NotEmpty(t, r.lookedUp, "those of its own choice went: soon")
 		d.count.chosen.Store(4)
 		wake()
-		after(time.Minute)
+		synctest.Sleep(time.Minute)
 
 		r.set(func() { r.lookedUp = nil })
 		d.count.neighbours.Store(1)
 		wake()
-		after(lookupDelay)
+		synctest.Sleep(lookupDelay)
 		require.NotEmpty(t, r.lookedUp, "neighbours went: soon, not at the end of a long pause")
 	})
 }
@@ -145,15 +143,15 @@ func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.
 func TestAdvertiseAndLookupWaitForNonEmptyRoutingTable(t *testing.T) {
 	r := &fakeRouter{}
 	loops(t, r, func(t *testing.T, _ *Discovery, wake func()) {
-		after(time.Hour)
+		synctest.Sleep(time.Hour)
 		require.Empty(t, r.advertised)
 		require.Empty(t, r.lookedUp)
 		wake() // a peer was identified, and enters the routing table a moment later
-		after(tableRetry / 4)
+		synctest.Sleep(tableRetry / 4)
 		r.set(func() { r.peers = 1 })
-		after(3*tableRetry + lookupDelay)
+		synctest.Sleep(3*tableRetry + lookupDelay)
 		r.set(func() { require.NotEmpty(t, r.lookedUp) })
-		after(firstAdvertise)
+		synctest.Sleep(firstAdvertise)
 		require.Len(t, r.advertised, 1)
 	})
 }
@@ -161,11 +159,11 @@ func TestAdvertiseAndLookupWaitForNonEmptyRoutingTable(t *testing.T) {
 func TestEmptyRoutingTableIsPolledWithoutAWakeup(t *testing.T) {
 	r := &fakeRouter{}
 	loops(t, r, func(t *testing.T, _ *Discovery, _ func()) {
-		after(time.Hour)
+		synctest.Sleep(time.Hour)
 		r.set(func() { r.peers = 1 })
-		after(maxRetry + lookupDelay)
+		synctest.Sleep(maxRetry + lookupDelay)
 		r.set(func() { require.NotEmpty(t, r.lookedUp) })
-		after(firstAdvertise)
+		synctest.Sleep(firstAdvertise)
 		require.NotEmpty(t, r.advertised)
 	})
 }
@@ -173,7 +171,7 @@ func TestEmptyRoutingTableIsPolledWithoutAWakeup(t *testing.T) {
 func TestAnAdvertisementThatFailsIsTriedAgainSoon(t *testing.T) {
 	r := &fakeRouter{peers: 1, failing: errors.New("no")}
 	loops(t, r, func(t *testing.T, d *Discovery, _ func()) {
-		after(time.Hour)
+		synctest.Sleep(time.Hour)
 		require.LessOrEqual(t, longestGap(r.advertised), maxRetry)
 		got := d.Counters()
 		require.Zero(t, got.Advertisements)
@@ -182,7 +180,7 @@ func TestAnAdvertisementThatFailsIsTriedAgainSoon(t *testing.T) {
 		require.Equal(t, got.Lookups, got.LookupFailures)
 
 		r.set(func() { r.failing = nil })
-		after(maxRetry)
+		synctest.Sleep(maxRetry)
 		require.NotZero(t, d.Counters().Advertisements)
 		require.False(t, d.Counters().LastAdvertise.IsZero())
 	})
@@ -193,7 +191,7 @@ func TestFrequentWakeupsDoNotCauseABusyLoop(t *testing.T) {
 	loops(t, r, func(t *testing.T, _ *Discovery, wake func()) {
 		for range 10_000 {
 			wake()
-			after(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 		}
 		require.LessOrEqual(t, len(r.lookedUp), 2, "10 s of wakes: no two lookups within 5 s")
 		require.NotEmpty(t, r.lookedUp, "and none is put off by them")
@@ -217,9 +215,9 @@ func TestFewOfManyNodesAdvertiseEarlyAndTheRestSoonAfter(t *testing.T) {
 				d.count.candidates.Store(test.candidates)
 				d.count.neighbours.Store(test.neighbours)
 				d.count.chosen.Store(test.chosen)
-				after(firstAdvertise)
+				synctest.Sleep(firstAdvertise)
 				require.Equal(t, test.early, d.Counters().Advertisements > 0)
-				after(firstRenewal)
+				synctest.Sleep(firstRenewal)
 				require.NotZero(t, d.Counters().Advertisements)
 			})
 		})

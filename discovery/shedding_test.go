@@ -64,8 +64,7 @@ func TestNewNodesFindEachOtherThroughAFullBootstrapHost(t *testing.T) {
 			_ = pinned.Connect(context.Background(), known)
 			return full.Network().Connectedness(pinned.ID()) == network.Connected
 		})
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Equal(t, network.Connected, full.Network().Connectedness(pinned.ID()), "it is needed")
 		require.LessOrEqual(t, full.degree(c.nodes), 2*most)
 	})

@@ -24,7 +24,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -132,7 +131,6 @@ func TestWANNodeAdvertisesNoPrivateAddress(t *testing.T) {
 // libp2p reads the interfaces only once a minute. Other members must learn a new address within a quarter of that.
 func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 	t.Parallel()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for the race detector; see package bubble
 	synctest.Test(t, func(t *testing.T) {
 		sim := quicnet.New(t, simnet.StaticLatency(10*time.Millisecond))
 		ctx, cancel := context.WithCancel(t.Context())

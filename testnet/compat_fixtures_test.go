@@ -9,10 +9,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -153,14 +151,8 @@ func (m fixtureManifest) copyHome(t *testing.T, dir string, names ...string) {
 	}
 }
 
-// oneBubble keeps parallel tests from changing GOMAXPROCS at the same time.
-var oneBubble sync.Mutex
-
 // atTime runs f in virtual time, starting at the given time.
 func atTime(t *testing.T, start time.Time, f func(*testing.T)) {
-	oneBubble.Lock()
-	defer oneBubble.Unlock()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for the race detector; see package bubble
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(start))
 		f(t)

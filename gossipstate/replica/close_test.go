@@ -97,8 +97,7 @@ func TestCloseLeavesNothingOnTheHost(t *testing.T) {
 			require.Empty(t, app.pubsub.GetTopics())
 			require.ElementsMatch(t, protocols, app.host.Mux().Protocols())
 		}
-		time.Sleep(15 * time.Second) // let interrupted handshakes time out
-		synctest.Wait()
+		synctest.Sleep(15 * time.Second) // let interrupted handshakes time out
 		require.NoError(t, goleak.Find(before))
 		// The application can still use its host and pubsub.
 		own, err := app.pubsub.Join("an own topic")

@@ -162,8 +162,7 @@ func TestTokenFileChangesTakeEffect(t *testing.T) {
 		s, _, _ := runInMemory(t, cfg)
 		statusAfter := func(text string) int {
 			require.NoError(t, os.WriteFile(cfg.TokenFile, []byte(text), 0o600))
-			time.Sleep(tokenFileRefresh)
-			synctest.Wait()
+			synctest.Sleep(tokenFileRefresh)
 			return callWithToken(t.Context(), handlerOf(s), "new", "GET /livez", "").status
 		}
 		require.Equal(t, http.StatusOK, statusAfter(fmt.Sprintf("new:read:%x", sha256.Sum256([]byte("new")))))

@@ -91,8 +91,7 @@ func TestIdleProbeConnectionsAreBoundedAndBlockNoNewClient(t *testing.T) {
 		require.True(t, closed(strangers[0]))
 		require.False(t, closed(strangers[2]))
 
-		time.Sleep(max(headerTimeout, scrapeTimeout))
-		synctest.Wait()
+		synctest.Sleep(max(headerTimeout, scrapeTimeout))
 		for _, stranger := range strangers {
 			require.True(t, closed(stranger))
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 

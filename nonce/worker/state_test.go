@@ -353,6 +353,5 @@ func submit(t testing.TB, p *peer, job nonce.Job) nonce.JobID {
 // settle waits until all goroutines are blocked, advances virtual time by d, and waits again.
 func settle(d time.Duration) {
 	synctest.Wait()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }

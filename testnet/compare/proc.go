@@ -41,9 +41,9 @@ func privateBytes(pid int) (int64, error) {
 // parseStat parses /proc/PID/stat. The program's name, in parentheses, may contain any character, so fields are counted
 // from the last ")", which precedes field 3.
 func parseStat(stat string, pageSize int64) (usage, error) {
-	i := strings.LastIndexByte(stat, ')')
-	fields := strings.Fields(stat[i+1:])
-	if i < 0 || len(fields) < 22 {
+	_, rest, _ := strings.CutLast(stat, ")")
+	fields := strings.Fields(rest)
+	if len(fields) < 22 {
 		return usage{}, errors.New("/proc/PID/stat has an unknown form")
 	}
 	var n [3]int64

@@ -19,7 +19,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 const sumProtocol = "/p2pnode/test/sum/main/1.0.0"

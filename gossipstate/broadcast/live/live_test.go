@@ -13,7 +13,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 func start(t *testing.T, n *layertest.Node) *live.Broadcaster {

@@ -19,7 +19,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 	"github.com/p2pnode/p2pnode/gossipstate/ring/live"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 // member is a node with its handle on the ring "cache".

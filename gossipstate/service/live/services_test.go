@@ -20,7 +20,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 var (

@@ -26,8 +26,7 @@ func TestGatewaySearchIsRepeatedUntilItSucceeds(t *testing.T) {
 			return searches[len(searches)-1]
 		})
 		require.False(t, r.HasDiscoveredNAT())
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		require.True(t, r.HasDiscoveredNAT())
 		require.Len(t, searches, 3)
 		require.Equal(t, []bool{true, true, false}, []bool{searches[0].closed, searches[1].closed, searches[2].closed})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -36,8 +35,7 @@ func TestWatchersShareTheEncodingOfAnEvent(t *testing.T) {
 		get(Key{"c", 1, "put", false}, cachedEventBytes)
 		require.Equal(t, 1, cached())
 
-		time.Sleep(cachedEventsFor)
-		synctest.Wait()
+		synctest.Sleep(cachedEventsFor)
 		require.Zero(t, cached())
 	})
 }
