@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"slices"
 
+	"golang.org/x/crypto/curve25519"
 	"golang.org/x/crypto/nacl/box"
 
 	"github.com/p2pnode/p2pnode/nonce"
@@ -17,11 +18,16 @@ import (
 // sealNonce is the size of the random number with which a sealed text begins.
 const sealNonce = 24
 
-// sharedKey returns the key of NaCl's box between this node and peer.
+// sharedKey returns the key of NaCl's box between this node and peer. It is nil if the key of peer has a low order, so
+// that anyone could compute the result.
 func (c *Config) sharedKey(peer nonce.ID) *[32]byte {
 	var shared [32]byte
 	expanded := sha512.Sum512(c.Key.Seed()) // as in RFC 8032, section 5.1.5
-	box.Precompute(&shared, montgomery(peer), (*[32]byte)(expanded[:32]))
+	private, public := (*[32]byte)(expanded[:32]), montgomery(peer)
+	if _, err := curve25519.X25519(private[:], public[:]); err != nil { // Precompute would panic
+		return nil
+	}
+	box.Precompute(&shared, public, private)
 	return &shared
 }
 
@@ -45,9 +51,13 @@ func (c *Config) seal(f nonce.Failure, submitter nonce.ID) nonce.Failure {
 	if f.Stderr = ""; text == "" || c.Key == nil {
 		return f
 	}
+	key := c.sharedKey(submitter)
+	if key == nil {
+		return f
+	}
 	var random [sealNonce]byte
 	rand.Read(random[:])
-	f.Sealed = string(box.SealAfterPrecomputation(random[:], []byte(nonce.StderrTail(text)), &random, c.sharedKey(submitter)))
+	f.Sealed = string(box.SealAfterPrecomputation(random[:], []byte(nonce.StderrTail(text)), &random, key))
 	return f
 }
 
@@ -64,8 +74,11 @@ func (c *Config) opener(submitter nonce.ID) func(sealed string, worker nonce.ID)
 		case c.Self != submitter:
 			return ""
 		}
-		if keys[peer] == nil {
+		if _, known := keys[peer]; !known {
 			keys[peer] = c.sharedKey(peer)
+		}
+		if keys[peer] == nil {
+			return ""
 		}
 		b := []byte(sealed)
 		text, _ := box.OpenAfterPrecomputation(nil, b[sealNonce:], (*[sealNonce]byte)(b), keys[peer])

@@ -53,6 +53,13 @@ func TestDamagedSealOpensAsNothing(t *testing.T) {
 	}
 }
 
+func TestNothingIsSealedForAKeyOfLowOrder(t *testing.T) {
+	worker := Config{Self: idOf(1), Key: keyOf(1)}
+	for _, submitter := range []nonce.ID{{}, {0: 1}} {
+		require.Equal(t, nonce.Failure{Cause: "failed"}, worker.seal(nonce.Failure{Cause: "failed", Stderr: "text"}, submitter))
+	}
+}
+
 func TestOnlyTheWorkerAndTheSubmitterReadStandardError(t *testing.T) {
 	const password = "only-on-the-worker"
 	withListAndRange(t, func(t *testing.T, list bool) {
