@@ -114,6 +114,9 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 		return nil
 	}
 	t.name.setAnswered()
+	if gated, ok := d.host.(GatedHost); ok {
+		gated.Introduce(e.ID)
+	}
 	ClearBackoff(d.host, e.ID)
 	if err := d.host.Connect(ctx, e.AddrInfo); err != nil {
 		return err

@@ -29,7 +29,7 @@ const maxAddrLen = 1024
 // AddrError explains to a user what is wrong with one bootstrap address.
 type AddrError struct {
 	Slug   string // one of the Slug constants
-	Addr   string // the address as given, without surrounding white space
+	Addr   string // the address as given, without surrounding white space and its secret
 	Detail string // one sentence, lower case, no full stop
 	Hint   string // what to write instead
 }
@@ -40,10 +40,11 @@ func (e *AddrError) Error() string { return e.Detail }
 // Parse parses one bootstrap address: a multiaddr that ends in /p2p/ and the ID of the expected peer. Surrounding white
 // space is ignored. It accepts /ip4, /ip6, /dns, /dns4 and /dns6 with /tcp/PORT or /udp/PORT/quic-v1; /dnsaddr; and
 // addresses through a relay (/p2p/RELAY/p2p-circuit/p2p/PEER). It reads /ipfs/ as /p2p/, and does not resolve names.
+// It skips the secret at the end of a printed address: see Admit.
 //
 // The AddrInfo has exactly one address, without the final /p2p/ part. Every error is an *AddrError.
 func Parse(s string) (peer.AddrInfo, error) {
-	s = strings.TrimSpace(s)
+	s, _ = CutSecret(strings.TrimSpace(s))
 	parts, err := split(s)
 	if err != nil {
 		return peer.AddrInfo{}, err
@@ -81,7 +82,7 @@ func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) {
 // ParseSeed is like Parse, but also accepts an address without a peer ID: a multiaddr without /p2p/, or HOST[:PORT] as in
 // ExpandHost. The result then has an empty ID, and suits Config.Addrs and Identify.
 func ParseSeed(s string) (peer.AddrInfo, error) {
-	s = strings.TrimSpace(s)
+	s, _ = CutSecret(strings.TrimSpace(s))
 	if addrs := ExpandHost(s); addrs != nil && !strings.HasSuffix(s, ":0") {
 		quic, err := ParseSeed(addrs[0])
 		if err != nil {

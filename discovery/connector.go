@@ -41,6 +41,7 @@ type connector struct {
 	exchanging bool
 	eager      backoff // delay between exchanges while neighbours are missing
 	kept       []peer.ID
+	outsiders  map[peer.ID]event.EvtPeerIdentificationCompleted // of the connected peers that were identified before they were admitted
 	results    chan dialed
 	exchanges  chan exchanged
 	calls      chan func()         // run by the goroutine that owns the table
@@ -61,6 +62,7 @@ func newConnector(d *Discovery) *connector {
 		rule:      &addrrank.Rule{Host: d.host, Trusted: d.cfg.Profile != WAN},
 		table:     newCandidates(d.host.ID(), d.cfg, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
 		eager:     backoff{first: eagerExchange, most: d.cfg.ExchangeInterval},
+		outsiders: map[peer.ID]event.EvtPeerIdentificationCompleted{},
 		results:   make(chan dialed),
 		exchanges: make(chan exchanged),
 		calls:     make(chan func()),
@@ -261,6 +263,9 @@ func (c *connector) dialable(id peer.ID) []ma.Multiaddr {
 func (c *connector) handle(e any) bool {
 	switch e := e.(type) {
 	case event.EvtPeerIdentificationCompleted:
+		if delete(c.outsiders, e.Peer); c.isOutsider(e.Peer) && c.link(e.Peer) != disconnected {
+			c.outsiders[e.Peer] = e
+		}
 		changed := c.meet(e.Peer)
 		c.table.reached(e.Peer, c.allowed(workedAddrs(e.Conn, e.ListenAddrs)))
 		if e.SignedPeerRecord != nil && c.speaks(e.Peer) && c.link(e.Peer) != disconnected {
@@ -271,13 +276,17 @@ func (c *connector) handle(e any) bool {
 		if slices.ContainsFunc(e.Current, func(a event.UpdatedAddress) bool { return a.Action == event.Added }) {
 			c.table.retrySoon(time.Now())
 		}
-	case event.EvtPeerProtocolsUpdated:
+	case event.EvtPeerProtocolsUpdated: // the gate also sends this when it admits a peer
+		if identified, waits := c.outsiders[e.Peer]; waits {
+			return c.handle(identified)
+		}
 		return c.meet(e.Peer)
 	case event.EvtPeerConnectednessChanged:
 		if e.Connectedness != network.NotConnected || c.link(e.Peer) != disconnected {
 			return false
 		}
-		if !c.speaks(e.Peer) {
+		_, wasOutsider := c.outsiders[e.Peer]
+		if delete(c.outsiders, e.Peer); wasOutsider || !c.speaks(e.Peer) {
 			return c.table.left(e.Peer, time.Now())
 		}
 		info := c.host.Peerstore().PeerInfo(e.Peer)
@@ -367,21 +376,21 @@ func (c *connector) link(id peer.ID) link {
 	return inbound
 }
 
-// mayBeReader reports whether id is not a member of a private network that lets such peers stay connected. The host that
+// isOutsider reports whether id is connected without being admitted, as a reader is. The host that
 // replica.Gate.Guard returns knows that.
-func (c *connector) mayBeReader(id peer.ID) bool {
-	guarded, ok := c.host.(interface{ MayBeReader(peer.ID) bool })
-	return ok && guarded.MayBeReader(id)
+func (c *connector) isOutsider(id peer.ID) bool {
+	guarded, ok := c.host.(interface{ IsOutsider(peer.ID) bool })
+	return ok && guarded.IsOutsider(id)
 }
 
-// peers returns the connected peers, except readers.
+// peers returns the connected peers, except outsiders.
 func (c *connector) peers() []peer.ID {
-	return slices.DeleteFunc(c.host.Network().Peers(), c.mayBeReader)
+	return slices.DeleteFunc(c.host.Network().Peers(), c.isOutsider)
 }
 
 // speaks reports whether id supports any protocol of this network.
 func (c *connector) speaks(id peer.ID) bool {
-	if c.mayBeReader(id) {
+	if c.isOutsider(id) {
 		return false
 	}
 	if c.answers(id) { // true of nearly all peers, and cheaper than listing their protocols

@@ -88,7 +88,7 @@ func (c *connector) exchangeDelay() time.Duration {
 // answers reports whether id serves the peer exchange protocol.
 func (c *connector) answers(id peer.ID) bool {
 	supported, err := c.host.Peerstore().FirstSupportedProtocol(id, PeersProtocol(c.cfg.Network))
-	return err == nil && supported != "" && !c.mayBeReader(id)
+	return err == nil && supported != "" && !c.isOutsider(id)
 }
 
 // ask runs the client side of a peer exchange with id.

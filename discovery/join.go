@@ -32,11 +32,12 @@ func Join(h host.Host, network string, seeds ...string) (*Overlay, error) {
 
 // Join runs d in the background, together with a bootstrap.Dialer for the seeds. Call it once, instead of Run.
 //
-// A seed is the HOST:PORT or multiaddr of a node or of another host that has called Join: see bootstrap.ParseSeed. The first host of a
+// A seed is the HOST:PORT or multiaddr of a node or of another host that has called Join: see bootstrap.ParseSeed. If the host is that of
+// replica.Replica.Host, a seed may also be an address that a member has printed, with its secret. The first host of a
 // network needs none, and a host skips its own address. Join does not wait for a connection, and unreachable seeds are retried
 // indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError.
 func (d *Discovery) Join(seeds ...string) (*Overlay, error) {
-	addrs, err := bootstrap.ParseSeeds(seeds)
+	addrs, err := bootstrap.Admit(d.host, seeds)
 	if err != nil {
 		return nil, err
 	}

@@ -139,7 +139,7 @@ func simulate(t *testing.T) *simulation {
 	for range 2 {
 		h, ps := n.host(crypto.Ed25519)
 		cfg := replica.DefaultConfig("example")
-		cfg.FirstSync = 0
+		cfg.FirstSync, cfg.Open = 0, true
 		r, err := replica.New(h, ps, cfg)
 		require.NoError(t, err)
 		n.run(r.Run)

@@ -1,4 +1,4 @@
-// This file holds the access-control wiring: the gate around the host, the tag trusts, and access problems.
+// This file holds the access-control wiring: the tag trusts and access problems.
 
 package node
 
@@ -17,30 +17,10 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
-	"github.com/p2pnode/p2pnode/node/internal/boundary"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/node/internal/replication"
 )
-
-// makeGate creates the gate, if the network has authorities.
-func (n *Node) makeGate() (readers p2phost.Readers, err error) {
-	if len(n.cfg.Network.Authorities) == 0 {
-		return readers, nil
-	}
-	for _, s := range n.cfg.Network.Authorities {
-		id, err := peer.Decode(s)
-		if err != nil {
-			return readers, err // unreachable after Validate
-		}
-		n.info.Authorities = append(n.info.Authorities, id)
-	}
-	if n.gate, err = replica.NewGate(n.info.Authorities...); err != nil {
-		return readers, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "list the peer ids of p2pnode nodes")
-	}
-	return p2phost.Readers{Network: n.cfg.Network.Name, Gate: n.gate}, nil
-}
 
 // MakeStore records in the state store of dataDir that the identity id is new and has never published anything. It creates
 // the store if needed. Without this record, an authority assumes that it has lost its access list.
@@ -130,10 +110,10 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	switch waiting, waits := n.admission.Waiting(); {
 	case waits:
 		return []feature.Problem{waiting}
-	case list.Outside:
+	case list.NeedsSecret:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
-			fmt.Sprintf("network %q has refused this node, because it accepts no unknown peer from the Internet", n.cfg.Network.Name),
-			"on the other side, "+boundary.Cures)}
+			fmt.Sprintf("network %q has refused this node, which does not have its secret", n.cfg.Network.Name),
+			"join with an address that 'p2pnode id --addrs' prints on a member, or run on any member: p2pnode access grant "+n.info.ID.String())}
 	case len(list.Authorities) == 0 && list.Refused:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
 			fmt.Sprintf("network %q admits only members, and has refused %s, which names no authority", n.cfg.Network.Name, n.info.ID),
@@ -161,7 +141,7 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 
 // accessOrReaderProblems is accessProblems, except that a refused reader is not told to ask for a grant.
 func (n *Node) accessOrReaderProblems(list replica.AccessList) []feature.Problem {
-	if c := n.replica.Contacts()[0]; list.Refused && c.Reader {
+	if c := n.replica.Contacts()[0]; list.Refused && c.Reader && !list.NeedsSecret {
 		return []feature.Problem{feature.Fail(CodeNotAdmitted, c.String(), replication.ContactProblem(c).Hint)}
 	}
 	return n.accessProblems(list)
@@ -178,7 +158,7 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 		r.AddProblems(p)
 		c = p.Check(c.Name)
 	}
-	if n.gate != nil || list.Refused {
+	if n.gate.Private() || list.Refused {
 		r.Add(c)
 	}
 	for _, topic := range n.unheldTopics(r.Members) {
@@ -197,7 +177,7 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 
 // unheldTopics returns the published topics that neither this member nor any live one holds.
 func (n *Node) unheldTopics(members []replica.Member) []string {
-	if n.gate == nil || n.replica.IsReader() {
+	if !n.gate.Private() || n.replica.IsReader() {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(n.gate.List().Published()), func(topic string) bool {
@@ -209,7 +189,7 @@ func (n *Node) unheldTopics(members []replica.Member) []string {
 // checkAdmitted fails the readiness of a node that the network does not admit.
 func (n *Node) checkAdmitted(ctx context.Context, r *feature.Report) error {
 	state := n.replica.Contacts()[0].State
-	if lacksList := !n.gate.Admits(n.info.ID); state != replica.ContactNotAdmitted && !lacksList {
+	if lacksList := n.gate.Private() && !n.gate.Admits(n.info.ID); state != replica.ContactNotAdmitted && !lacksList {
 		return nil
 	}
 	list, err := n.replica.Access(ctx)
@@ -231,4 +211,4 @@ func (n *Node) currentAccessProblems(ctx context.Context) []feature.Problem {
 }
 
 // trusted reports whether the members can be presumed honest, which holds everywhere but in an open wan network.
-func (n *Node) trusted() bool { return n.cfg.Profile != ProfileWAN || n.gate != nil }
+func (n *Node) trusted() bool { return n.cfg.Profile != ProfileWAN || n.gate.Private() }

@@ -148,7 +148,9 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 			hosts = append(hosts, h)
 			gossip, err := pubsub.NewGossipSub(ctx, h)
 			require.NoError(t, err)
-			r, err := replica.New(h, gossip, replica.DefaultConfig("test"))
+			cfg := replica.DefaultConfig("test")
+			cfg.Open = true
+			r, err := replica.New(h, gossip, cfg)
 			require.NoError(t, err)
 			running.Go(func() { _ = r.Run(ctx) })
 			<-r.Ready()

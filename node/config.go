@@ -166,24 +166,30 @@ type NetworkConfig struct {
 	// HolePunching upgrades relayed connections to direct ones where the NATs allow it.
 	HolePunching bool `toml:"hole_punching" default:"true" local:"false" help:"upgrade relayed connections to direct ones"`
 
-	// Bootstrap lists the nodes to join the network through, each as HOST:PORT or a multiaddr. With /p2p/, only that peer is
+	// Bootstrap lists the nodes to join the network through, each as p2pnode id --addrs prints it. A plain multiaddr or HOST:PORT
+	// needs Secret or a grant. With /p2p/, only that peer is
 	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely. Leave it empty on the
 	// first node of a network or one that finds its peers by mDNS. Comments after # are ignored. Addresses that a node cannot dial
 	// are skipped with a warning, unless there is no other.
-	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST[:PORT] or multiaddrs"`
+	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: addresses from 'p2pnode id --addrs', multiaddrs or HOST[:PORT]"`
 
-	// Authorities lists the peer ids of the nodes whose access lists define who may join. With an empty list, Open decides
+	// Authorities lists the peer ids of the nodes whose access lists define who may join. With an empty list, Secret and Open decide
 	// that. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has
 	// named.
-	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: the remembered ones, or an open network"`
+	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: the remembered ones, if any"`
 
 	// Private makes this node the authority of a new private network, unless it already has a configured or stored authority, or an invite.
 	// A node remembers its authorities and the network's name until p2pnode access leave.
 	Private bool `toml:"private" flag:"private" help:"start a private network with this node as its authority"`
 
+	// Secret admits this node to a network without authorities, and admits the nodes that have it too. Set it for a fleet that meets
+	// by mDNS or by a name that lists all nodes; a printed address carries the secret by itself. It is a passphrase of at least 16
+	// characters, an address from p2pnode id --addrs, or @FILE for a file that holds either. A node remembers its network's secret.
+	Secret string `toml:"secret" help:"passphrase that the nodes of a network without authorities share, or @FILE"`
+
 	// Open lets anyone on the Internet join a network without authorities through this node, and so read, overwrite and delete
-	// all its keys. Without it, the node maps no port, and accepts only members and the peers that connect from its local network
-	// or through one of its relays. It has no effect in a private network.
+	// all its keys. Without it, the node maps no port, and accepts only members and the peers that have the network's secret or a
+	// grant. It has no effect in a private network.
 	Open bool `toml:"open" flag:"open" help:"let anyone on the Internet join, read and write a network without authorities"`
 
 	// Invite is a token from p2pnode access invite, or @FILE for a file that holds one. It supplies the network's name, its authorities
@@ -192,8 +198,8 @@ type NetworkConfig struct {
 
 	// Link is what p2pnode link prints, or @FILE for a file that holds it. It supplies the network's name and authorities, and adds
 	// its topic and addresses to Topics and Bootstrap; the topic replaces the default. The node becomes a reader of a published topic,
-	// or a member of an open network. P2PNODE_LINK sets it too.
-	Link string `toml:"link" flag:"link" help:"link from 'p2pnode link', or @FILE: read a published topic, or join an open network; also P2PNODE_LINK"`
+	// or a member of a network without authorities. P2PNODE_LINK sets it too.
+	Link string `toml:"link" flag:"link" help:"link from 'p2pnode link', or @FILE: read a published topic, or join a network without authorities; also P2PNODE_LINK"`
 
 	// Topics lists the state topics to join, each 1 to 32 characters of [a-z0-9-]. The first is used when a request names no topic.
 	// Every node also joins the topic members. A node keeps the whole state of each topic in memory.
@@ -341,9 +347,9 @@ type ConsensusConfig struct {
 	// voters. Editing it does not change a founded group: use p2pnode consensus add and remove.
 	Voters []string `toml:"voters" range:"0 to 7" unit:"peer" help:"peer IDs of the 3 or 5 nodes that found the group behind locks and total order; the same on all nodes"`
 
-	// Clients lists the peer ids that a voter lets take locks and send total-order events in an open network, in addition to the
+	// Clients lists the peer ids that a voter lets take locks and send total-order events without authorities, in addition to the
 	// voters. Any peer may read. In profile local every peer is a client, and with Network.Authorities every member is.
-	Clients []string `toml:"clients" range:"0 to 256" unit:"peer" help:"on a voter in an open network: peer IDs that may take locks and send, in addition to the voters"`
+	Clients []string `toml:"clients" range:"0 to 256" unit:"peer" help:"on a voter without authorities: peer IDs that may take locks and send, in addition to the voters"`
 
 	// Topic is the state topic on which the voters publish the leader, the lock holders and the records. It must be the same on all
 	// nodes. Empty means the first of Network.Topics.

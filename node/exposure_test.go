@@ -1,33 +1,32 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
 func TestNodeWithoutAuthorityNeitherAnnouncesItselfNorMapsAPort(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		configure            func(*Config)
-		mdns, upnp, boundary bool
+		configure  func(*Config)
+		mdns, upnp bool
 	}{
-		"plain":       {func(*Config) {}, false, false, true},
-		"named":       {func(c *Config) { c.Network.Name = "shop" }, true, false, true},
-		"open":        {func(c *Config) { c.Network.Open = true }, false, true, false},
-		"private":     {func(c *Config) { c.Network.Private = true }, true, true, false},
-		"as it's set": {func(c *Config) { c.Explicit = []string{"network.mdns", "network.upnp"} }, true, true, true},
+		"plain":       {func(*Config) {}, false, false},
+		"named":       {func(c *Config) { c.Network.Name = "shop" }, true, false},
+		"open":        {func(c *Config) { c.Network.Open = true }, false, true},
+		"private":     {func(c *Config) { c.Network.Private = true }, true, true},
+		"as it's set": {func(c *Config) { c.Explicit = []string{"network.mdns", "network.upnp"} }, true, true},
 	} {
 		cfg := DefaultConfig(ProfileLAN)
 		c.configure(&cfg)
@@ -35,10 +34,12 @@ func TestNodeWithoutAuthorityNeitherAnnouncesItselfNorMapsAPort(t *testing.T) {
 		key, err := n.open("")
 		require.NoError(t, err)
 		require.NoError(t, n.resolveNetwork(key))
-		got := []bool{n.cfg.Network.MDNS, n.cfg.Network.UPnP, n.boundary != nil}
-		require.Equal(t, []bool{c.mdns, c.upnp, c.boundary}, got, name)
+		got := []bool{n.cfg.Network.MDNS, n.cfg.Network.UPnP}
+		require.Equal(t, []bool{c.mdns, c.upnp}, got, name)
 	}
 }
+
+const passphrase = "correct horse battery staple"
 
 // internet starts nodes at simulated addresses.
 type internet struct {
@@ -82,55 +83,6 @@ func (n *running) requireProblem(t *testing.T, code string, texts ...string) {
 	t.Fatalf("no problem %s among %v", code, status.Problems)
 }
 
-func TestUnknownPeerOnTheInternetGetsNothingAndIsToldWhy(t *testing.T) {
-	t.Parallel()
-	onInternet(t, func(t *testing.T, net internet) {
-		server := net.start("11.0.0.1", net.config())
-		server.set(t, "tea", "3")
-		stranger := net.start("12.0.0.1", net.config(server))
-		stranger.set(t, "coffee", "4")
-		time.Sleep(time.Minute)
-		for n, key := range map[*running]string{stranger: "tea", server: "coffee"} {
-			_, err := n.topic(t).Get(t.Context(), key, "")
-			require.ErrorIs(t, err, replica.ErrNotFound)
-		}
-		stranger.requireProblem(t, CodeNotAdmitted, "no unknown peer from the Internet", "invite", "--open")
-		server.requireProblem(t, codeNewcomerRefused, "12.0.0.1", "invite", "--open")
-
-		link, err := server.Link(t.Context(), "")
-		require.NoError(t, err)
-		warning, err := server.CheckLink(t.Context(), link)
-		require.NoError(t, err)
-		require.Contains(t, warning.Hint, "--open")
-		h := net.net.Host("13.0.0.1", 0)
-		defer h.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_, err = subscriber.Open(ctx, link.String(), subscriber.Config{Host: h})
-		require.ErrorIs(t, err, replica.ErrNotAdmitted)
-		require.ErrorContains(t, err, "--open")
-	})
-}
-
-func TestLocalPeerJoinsAndLaterReturnsFromTheInternet(t *testing.T) {
-	t.Parallel()
-	onInternet(t, func(t *testing.T, net internet) {
-		serverCfg := net.config()
-		server := net.start("11.0.0.1", serverCfg)
-		server.set(t, "tea", "3")
-		laptopCfg := net.config(server)
-		laptop := net.start("192.168.1.2", laptopCfg)
-		laptop.awaitValue(t, "tea", "3")
-		require.NoError(t, laptop.stop())
-		require.NoError(t, server.stop())
-
-		server = net.start("11.0.0.2", serverCfg)
-		server.set(t, "tea", "4")
-		laptopCfg.Network.Bootstrap = []string{server.address()}
-		net.start("12.0.0.1", laptopCfg).awaitValue(t, "tea", "4")
-	})
-}
-
 func TestMembersThatJoinThroughAnOpenOneMeetEachOther(t *testing.T) {
 	t.Parallel()
 	onInternet(t, func(t *testing.T, net internet) {
@@ -142,12 +94,11 @@ func TestMembersThatJoinThroughAnOpenOneMeetEachOther(t *testing.T) {
 			members = append(members, net.start(fmt.Sprintf("12.0.%d.1", i), net.config(open)))
 		}
 		time.Sleep(time.Minute)
-		link, err := members[0].Link(t.Context(), "")
+		status, err := members[0].Status(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, open.Info().ID, link.Peers[0].ID, "a link names first the member that accepts newcomers")
-		warning, err := members[0].CheckLink(t.Context(), invite.Link{Peers: link.Peers})
-		require.NoError(t, err)
-		require.Nil(t, warning)
+		require.Equal(t, ModeOpen, status.Mode())
+		require.Equal(t, []peer.ID{open.Info().ID}, status.OpenMembers)
+		require.NotContains(t, open.Addrs()[0], bootstrap.SecretPrefix)
 
 		require.NoError(t, open.stop())
 		members[0].set(t, "tea", "3")

@@ -49,7 +49,7 @@ func (n *Node) makeFeatures() {
 		{Run: n.runHandlers, Metrics: n.handlerMetrics},
 		{Run: func(ctx context.Context) error { n.queries.Run(ctx); return nil }, Metrics: n.queryMetrics},
 		{Run: n.networkFilter.Run, Report: n.refused.Report, Metrics: n.refused.Metrics},
-		{Report: n.boundary.Report},
+		{Report: n.reportRefusedPeer},
 		{Metrics: n.pubsub.Metrics},
 		n.nameserver.Feature(),
 		catalog.Readiness(n.services, n.cfg.servesCatalog()),

@@ -21,7 +21,7 @@ import (
 
 // networkData names the files in the data directory that belong to one network.
 var networkData = []string{
-	join.PeersFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
+	join.PeersFile, secretFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
 	storeFile + ".redo", storeFile + ".log", storeFile,
 }
 

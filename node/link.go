@@ -46,7 +46,8 @@ func (n *Node) Publish(ctx context.Context, topic string) (Published, error) {
 	return done, err
 }
 
-// Link returns the link with which any peer can subscribe to a published topic, or to any topic of an open network. ""
+// Link returns the link with which any peer can subscribe to a published topic, or to any topic of a network without
+// authorities; it then has the network's secret, if its members require that. ""
 // selects the first topic. The link has the addresses of up to three members that hold the topic, long-standing ones
 // first.
 // Errors: an *Error with CodeNotAllowed if the topic is not published, or with CodeNotFound if no live member holds it.
@@ -66,12 +67,8 @@ func (n *Node) CheckLink(ctx context.Context, link invite.Link) (*Problem, error
 	if err != nil {
 		return nil, err
 	}
-	localOnly, err := n.admission.LocalOnly(ctx)
-	if err != nil {
-		return nil, err
-	}
 	check := admission.LinkCheck{
-		Members: members, LocalOnly: localOnly, NoneAllowed: n.cfg.Network.MaxReaders == 0,
+		Members: members, NoneAllowed: n.cfg.Network.MaxReaders == 0,
 		Remote: n.cfg.Profile != ProfileLocal, Internet: n.cfg.Profile == ProfileWAN,
 	}
 	return (*Problem)(check.Problem(link)), nil

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
@@ -112,6 +113,9 @@ func TestLinkReachesAMemberThroughALimitedRelay(t *testing.T) {
 	relayed, err := peer.AddrInfoFromString(fmt.Sprintf("%s/p2p/%s/p2p-circuit/p2p/%s", relayHost.Addrs()[0], relayHost.ID(), h.ID()))
 	require.NoError(t, err)
 	link := invite.Link{Network: "test", Topic: "main", Peers: []peer.AddrInfo{*relayed}}
+	secret, err := gate.ParseSecret(member.Secret())
+	require.NoError(t, err)
+	link.Secrets = []gate.Secret{secret}
 	topic, err := subscriber.Open(deadline(t), link.String(), subscriber.Config{})
 	require.NoError(t, err)
 	defer topic.Close()

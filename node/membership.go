@@ -220,7 +220,7 @@ func (n *Node) loadDescription(record []byte) replica.Description {
 	}
 	n.self.Name, n.self.Agent, n.self.Reserved, n.self.Dir, n.self.Log = n.info.Name, "p2pnode/"+n.info.Version, reserved, n.cfg.DataDir, n.log
 	n.address.Load(n.expectedIPs())
-	n.self.ChooseIP, n.self.LocalOnly = n.chooseAddress, n.boundary != nil
+	n.self.ChooseIP = n.chooseAddress
 	return n.self.Load(n.cfg.Node.Tags, n.cfg.Work.Enabled, record, coordinates.Initial(n.cfg.Network.Coordinates))
 }
 

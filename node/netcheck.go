@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -95,7 +96,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 		Bootstrap:  slices.Concat(n.bootstrap.Addrs(), n.admission.PendingAddrs()),
 		Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
 		Local:      n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
-		NoHolePunching: !n.cfg.Network.HolePunching, Connect: n.Connect, AccessProblems: n.currentAccessProblems,
+		NoHolePunching: !n.cfg.Network.HolePunching, Connect: n.connectToMember, AccessProblems: n.currentAccessProblems,
 	}
 	c, err := checker.Run(ctx, about)
 	if err != nil {
@@ -128,7 +129,6 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 		return Netcheck{}, err
 	}
 	n := newNode(cfg, opts)
-	n.standalone = true
 	defer func() { err = errors.Join(err, n.Close()) }()
 	if _, err := os.Stat(cfg.DataDir); err == nil { // do not create a missing directory
 		if n.release, err = LockDir(cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started}); err != nil {
@@ -145,13 +145,18 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	if err := n.makeHost(key, nil); err != nil {
 		return Netcheck{}, public(err)
 	}
-	n.opening.Open(n.bare.Network())
 	if err := n.makeBootstrap(); err != nil {
 		return Netcheck{}, err
 	}
 	inner, cancel := context.WithCancel(ctx)
 	g, inner := errgroup.WithContext(inner)
 	defer func() { cancel(); err = errors.Join(err, g.Wait()) }()
+	stop, err := n.startGateAlone(inner)
+	if err != nil {
+		return Netcheck{}, err
+	}
+	defer stop()
+	n.opening.Open(n.bare.Network())
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	if n.nat != nil {
 		g.Go(func() error { return n.nat.Run(inner) })
@@ -163,6 +168,23 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	n.privateDials.PermitResolved(ctx, about.Addrs...)
 	n.host.Peerstore().AddAddrs(about.ID, about.Addrs, peerstore.TempAddrTTL)
 	return n.Netcheck(ctx, about.ID)
+}
+
+// startGateAlone lets a host without a replica prove the network's secret, because only then do the members dial it back.
+func (n *Node) startGateAlone(ctx context.Context) (stop func(), err error) {
+	if n.gate.Private() {
+		return func() {}, nil
+	}
+	secret, err := n.cfg.Network.secret()
+	if err != nil {
+		return nil, err
+	}
+	// The host holds no state, and gives no peer the secret, so it need not refuse any.
+	err = n.gate.Attach(gate.Attachment{Host: n.bare, Network: n.cfg.Network.Name, OwnsHost: true, Open: true, Secret: secret, Log: n.log})
+	if err != nil {
+		return nil, err
+	}
+	return n.gate.Start(func(f func(context.Context)) bool { go f(ctx); return true }), nil
 }
 
 // settle waits, for a limited time, until the bootstrap peers have been dialled and the host has a confirmed address or a

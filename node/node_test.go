@@ -75,7 +75,10 @@ func startWith(t testing.TB, cfg Config, opts Options) *running {
 }
 
 // address returns the multiaddr at which other nodes reach n.
-func (n *running) address() string {
+// address returns what the node would print for its first listener.
+func (n *running) address() string { return n.WithSecret(n.plainAddress()) }
+
+func (n *running) plainAddress() string {
 	return fmt.Sprintf("%s/p2p/%s", n.Info().Listen[0], n.Info().ID)
 }
 

@@ -13,12 +13,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -32,7 +34,32 @@ type Pong struct {
 
 // Connect connects to a peer, ignoring any dial backoff. If info has no addresses, it uses those that the peer publishes as
 // a member and those in the peerstore. The error is an *Error with CodePeerUnreachable and one line per address.
+//
+// In a network without authorities, this node admits the peer, as it does a bootstrap peer. Use Dial for a diagnostic.
 func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
+	n.gate.Name(info.ID)
+	return n.connectToMember(ctx, info)
+}
+
+// ConnectAt is Connect for the peer that PeerAt has found at addr, which may have a secret. If addr has no peer ID, it admits the
+// peer only while this node has not joined a network.
+func (n *Node) ConnectAt(ctx context.Context, addr string, found peer.AddrInfo) error {
+	if _, err := bootstrap.Admit(n.host, []string{addr}); err != nil {
+		return err
+	}
+	n.gate.Introduce(found.ID)
+	return n.connectToMember(ctx, found)
+}
+
+// Dial is Connect without admitting the peer. Either side closes the connection after a few seconds, unless both are members.
+func (n *Node) Dial(ctx context.Context, info peer.AddrInfo) error { return n.dial(ctx, n.bare, info) }
+
+// connectToMember fails unless the peer turns out to be admitted.
+func (n *Node) connectToMember(ctx context.Context, info peer.AddrInfo) error {
+	return n.dial(ctx, n.host, info)
+}
+
+func (n *Node) dial(ctx context.Context, h host.Host, info peer.AddrInfo) error {
 	n.privateDials.PermitResolved(ctx, info.Addrs...)
 	if len(info.Addrs) == 0 {
 		if n.replica != nil {
@@ -43,9 +70,13 @@ func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
 		info.Addrs = multiaddr.Unique(append(info.Addrs, n.host.Peerstore().Addrs(info.ID)...))
 	}
 	n.dropUnresponsive(ctx, info.ID)
-	err := bootstrap.Dial(network.WithAllowLimitedConn(ctx, "connect"), n.host, info)
+	err := bootstrap.Dial(network.WithAllowLimitedConn(ctx, "connect"), h, info)
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, replica.ErrNotAdmitted) && !n.gate.Private() {
+		return NewError(CodePeerUnreachable, err, info.ID.String()+" answers, but is not a member of this node's network",
+			"to join its network, use an address that 'p2pnode id --addrs' prints there")
 	}
 	e := NewError(CodePeerUnreachable, err, info.ID.String()+" can't be reached", "")
 	if failed := (*bootstrap.DialError)(nil); errors.As(err, &failed) {
@@ -90,7 +121,7 @@ func (n *Node) Disconnect(id peer.ID) (was bool, err error) {
 // connection shows up immediately.
 func (n *Node) Ping(ctx context.Context, id peer.ID) (Pong, error) {
 	ctx = network.WithNoDial(network.WithAllowLimitedConn(ctx, "ping"), "ping")
-	s, err := n.host.NewStream(ctx, id, ping.ID)
+	s, err := n.bare.NewStream(ctx, id, ping.ID)
 	if err != nil {
 		return Pong{}, fmt.Errorf("ping %s: %w", id, err)
 	}

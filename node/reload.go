@@ -41,6 +41,7 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	}
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
+	n.addLinkSecrets(&cfg.Network)
 	var dialer *bootstrap.Dialer
 	if !slices.Equal(next.Network.Bootstrap, n.bootstrap.Addrs()) {
 		if dialer, err = n.newDialer(next.Network.Bootstrap); err != nil {

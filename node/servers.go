@@ -36,7 +36,7 @@ func (v *validator) servers(field string, list []string, most int) {
 		const form = "write a multiaddr that ends in /p2p/ and the server's ID, as 'ipfs id' prints it"
 		v.require(false, field, fmt.Sprintf("%.200q", e.Addr), strings.TrimPrefix(e.Detail, "bootstrap ")+"; "+form)
 	} else if err != nil {
-		v.require(false, field, fmt.Sprintf("%q", list), err.Error())
+		v.require(false, field, fmt.Sprintf("%d addresses", len(list)), err.Error())
 	}
 	v.require(len(servers) <= most, field, fmt.Sprintf("%d peers", len(servers)), fmt.Sprintf("must name at most %d", most))
 }
@@ -45,7 +45,7 @@ func (v *validator) servers(field string, list []string, most int) {
 func (n *Node) resolveServers() error {
 	c := &n.cfg.Network
 	if len(c.Rendezvous) > 0 && len(c.Authorities) == 0 {
-		return NewError(CodeBadConfig, nil, "network.rendezvous needs a private network, because anyone could find and join an open one",
+		return NewError(CodeBadConfig, nil, "network.rendezvous needs a private network, because its records in the DHT are named after the authorities",
 			"start the first node with --private, and the others with --invite or --authority")
 	}
 	n.warnSkipped("network.rendezvous", c.Rendezvous)

@@ -53,16 +53,8 @@ func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
 	return nil, errors.Join(n.Close(), ctx.Err())
 }
 
-// Addrs returns the addresses, with /p2p/, through which other nodes can Join this one.
-func (n *Node) Addrs() []string {
-	var all []string
-	for _, addr := range n.ownAddrs() {
-		all = append(all, addr.String()+"/p2p/"+n.info.ID.String())
-	}
-	return all
-}
-
-// Join connects a running node to the network of the seeds, each a HOST:PORT or a multiaddr. Without a peer ID, every address
+// Join connects a running node to the network of the seeds, each an address from Addrs, a HOST:PORT or a multiaddr.
+// The last two need NetworkConfig.Secret or a grant; otherwise the error wraps replica.ErrNotAdmitted. Without a peer ID, every address
 // of a name is tried. Join returns once one seed is known as a member and the node has completed a sync. Discovery then finds the other
 // members and redials lost ones. Join skips this node's own addresses, and does nothing without others, so that all nodes can share one
 // list.
@@ -70,7 +62,7 @@ func (n *Node) Addrs() []string {
 // Join gives up on a seed that is unreachable, and waits at most a minute. The seeds in NetworkConfig.Bootstrap are instead retried
 // indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError. If none can be joined, it wraps an *Error for each.
 func (n *Node) Join(ctx context.Context, seeds ...string) error {
-	infos, err := bootstrap.ParseSeeds(seeds)
+	infos, err := bootstrap.Admit(n.host, seeds)
 	if err != nil {
 		return err
 	}
@@ -88,6 +80,7 @@ func (n *Node) Join(ctx context.Context, seeds ...string) error {
 	}
 	join := func(seed peer.AddrInfo) {
 		if seed.ID != n.info.ID {
+			n.gate.Introduce(seed.ID)
 			report(n.joinThrough(attempts, seed))
 		}
 	}
@@ -118,7 +111,7 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 	for {
 		// The seed may close a connection before it has been identified, as a node of another network does.
 		if n.host.Network().Connectedness(seed.ID) == network.NotConnected {
-			if err := n.Connect(ctx, seed); err != nil {
+			if err := n.connectToMember(ctx, seed); err != nil {
 				return err
 			}
 		}
@@ -128,12 +121,16 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 			}
 			return !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID)
 		})
+		// Another peer may be the cause of a refusal, unless the seed has closed the connection.
+		if refusal := n.refusal(ctx); refusal != nil && n.host.Network().Connectedness(seed.ID) == network.NotConnected {
+			return refusal
+		}
 		if err = cmp.Or(ctx.Err(), err); !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID) {
 			break
 		}
 	}
 	if err == nil {
-		err = n.replica.AwaitSync(ctx)
+		err = n.awaitFirstSync(ctx)
 	}
 	switch why := n.networkFilter.Reason(seed.ID); {
 	case err == nil || errors.Is(err, replica.ErrStopped):
@@ -142,6 +139,30 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 		return NewError(CodeWrongNetwork, nil, why, "correct the seed's address, or the network's name")
 	default:
 		return NewError(CodeTimeout, err, fmt.Sprintf("%s is reachable, but has not sent its state", seed.ID),
-			"a private network needs network.invite; a network without authorities needs network.open on a seed across the Internet")
+			"a private network needs network.invite; any other needs an address with its secret, or a grant")
 	}
+}
+
+func (n *Node) awaitFirstSync(ctx context.Context) error {
+	select {
+	case <-n.replica.FirstSync():
+		return nil
+	case <-n.closed:
+		return replica.ErrStopped
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// refusal returns the error of a node without authorities that its peers refuse, or nil.
+func (n *Node) refusal(ctx context.Context) error {
+	if n.gate.Private() {
+		return nil // an invite or a grant may be on its way
+	}
+	list, err := n.replica.Access(ctx)
+	if err != nil || !list.Refused {
+		return nil
+	}
+	p := n.accessProblems(list)[0]
+	return NewError(CodeNotAdmitted, replica.ErrNotAdmitted, p.Detail, p.Hint)
 }

@@ -37,6 +37,11 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if s.Work, err = n.workStatus(ctx); err != nil {
 		return Status{}, err
 	}
+	access, err := n.replica.Access(ctx)
+	if err != nil {
+		return Status{}, err
+	}
+	s.OpenMembers = access.OpenMembers
 	room, err := n.replica.Room(ctx)
 	if err != nil {
 		return Status{}, err

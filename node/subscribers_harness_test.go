@@ -76,7 +76,7 @@ func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int) 
 	})
 	for i := range size {
 		cfg := localConfig(t, fmt.Sprint("member-", i))
-		cfg.Network.Listen = []string{quicAt(s.nextIP())}
+		cfg.Network.Listen, cfg.Network.Open = []string{quicAt(s.nextIP())}, access == openToAll
 		switch {
 		case i == 0:
 			cfg.Network.Private = access != openToAll

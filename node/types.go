@@ -60,10 +60,12 @@ type Status struct {
 	Bootstrap Bootstrap
 	Peers     int
 	Members   MemberCount
-	Trust     []Trust       // the authorities that live members are configured with, most common first; nil in an open network
-	State     []TopicStatus // one per topic, starting with the topic members
-	Memory    Memory
-	Work      WorkStatus
+	// OpenMembers are the running members through which anyone can join.
+	OpenMembers []peer.ID
+	Trust       []Trust       // the authorities that live members are configured with, most common first; nil in an open network
+	State       []TopicStatus // one per topic, starting with the topic members
+	Memory      Memory
+	Work        WorkStatus
 	// ClockOffset is how far this node's wall clock is ahead of the median of its neighbours' clocks, or nil if none is
 	// known.
 	ClockOffset *time.Duration

@@ -162,13 +162,15 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	}
 	v.announce(c)
 	v.link(c)
+	v.secrets(c)
 	v.browsers(c)
 	v.servers("network.static_relays", c.StaticRelays, maxStaticRelays)
 	v.servers("network.rendezvous", c.Rendezvous, maxRendezvous)
 	seeds, _ := bootstrap.Dialable(c.Bootstrap)
 	for _, s := range seeds {
 		if _, err := bootstrap.ParseSeed(s); err != nil {
-			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(s), Want: err.Error(), Err: err})
+			plain, _ := bootstrap.CutSecret(s)
+			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(plain), Want: err.Error(), Err: err})
 		}
 	}
 	for i, topic := range c.Topics {

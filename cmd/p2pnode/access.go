@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) accessCommand() *cobra.Command {
-	return parent("access", "Manage the access list of a private network",
+	return parent("access", "Show and change who can join",
 		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
 		a.accessPublishCommand(), a.accessUnpublishCommand(), a.accessLogCommand(), a.accessLeaveCommand())
 }
@@ -24,7 +24,7 @@ func (a *app) accessLsCommand() *cobra.Command {
 	var full bool
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List the permitted peers, the write rules, the published topics and the peers that were refused lately",
+		Short: "Show who can join: the permitted peers, the write rules, the published topics and the peers that were refused lately",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -40,7 +40,7 @@ func (a *app) accessLsCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessList, full bool, now time.Time) error {
+func (a *app) showAccess(ctx context.Context, client *api.Client, list api.AccessList, full bool, now time.Time) error {
 	switch {
 	case a.json:
 		return a.writeJSON(list)
@@ -51,11 +51,14 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 			}
 		}
 		return nil
-	case list.Open:
-		a.printf("the network is open: any peer may join\n")
-		return nil
+	case len(list.Authorities) == 0:
+		a.printf("the network is %s; who can join: %s\n", plain(list.Mode), whoCanJoin(node.Mode(list.Mode), list.OpenMembers))
+		if len(list.Rules) == 0 {
+			return a.showRefused(list.Refused, now)
+		}
+		a.printf("\n")
 	}
-	called := names{node: node}
+	called := names{node: client}
 	t := a.table("PEER", "NAME", "RULE", "BY", "SINCE")
 	row := func(id, rule string, r api.AccessRule) {
 		by, since := "configuration", none
@@ -111,7 +114,8 @@ func (a *app) accessGrantCommand() *cobra.Command {
 		Use:   "grant PEER...",
 		Short: "Grant peers membership, authority or write access",
 		Long: `Allow a peer to join the network. A peer that has never been a member must be given by its full peer ID, which 'p2pnode id'
-prints on that peer.
+prints on that peer. In a private network, run this on an authority. In any other, run it on any member: it admits a peer that
+lacks the network's secret, and takes no other flag than --dry-run.
 
 With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
 must already be a member. PEER adopts the values that other members wrote there, unless --drop-keys is given. If it
@@ -173,7 +177,7 @@ func (a *app) accessForgetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget PEER",
 		Short: "Drop the state of a member that is dead or has left",
-		Long: `Drop the state of a member that is dead or has left. On an authority, this applies to every node. In an open network it applies
+		Long: `Drop the state of a member that is dead or has left. On an authority, this applies to every node. Without authorities it applies
 to this node only, and must be repeated on each node. The member returns when it restarts or is granted membership again.
 
 Shared keys that the member wrote last are removed with it, unless a node has adopted them. With --keep-keys, this node adopts
@@ -244,7 +248,7 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 				"make sure that it runs, and repeat this command until the warning is gone")
 		}
 		if done.Local && done.Changed && !done.DryRun {
-			a.warn("the network is open, so other nodes still hold this member's state and will not agree with this node",
+			a.warn("the network has no authority, so other nodes still hold this member's state and will not agree with this node",
 				"repeat the command on each node, or wait for membership.forget_after")
 		}
 		switch {

@@ -17,8 +17,8 @@ func (a *app) accessLeaveCommand() *cobra.Command {
 		Long: `Make a stopped node forget its private network. Its state and its identity are renamed to backups, so it next starts as a new,
 empty node. The other members are not told: run 'p2pnode access retire' on the authority first.
 
-With --keep-state only the authorities are forgotten, and the node then serves all its keys to any peer. Use that on every node to
-turn a private network into an open one.`,
+With --keep-state only the authorities are forgotten, and the node then serves all its keys to any peer that has its
+address. Use that on every node to turn a private network into an unlisted one.`,
 		Args: exactArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			a.ownsFiles = true
@@ -45,7 +45,7 @@ turn a private network into an open one.`,
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&keep, "keep-state", false, "keep the identity and the keys, which any peer can then read")
+	c.Flags().BoolVar(&keep, "keep-state", false, "keep the identity and the keys, and only forget the authorities")
 	c.Flags().Var((*nonEmpty)(&a.config), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	return c
 }

@@ -21,13 +21,19 @@ func (a *app) idCommand() *cobra.Command {
 		Short: "Show the node's peer ID",
 		Long: `Show the node's peer ID. The node does not need to be running, unless it is selected with --api or P2PNODE_API.
 
-With --addrs, show the addresses of a running node that other nodes can pass to --bootstrap.`,
+With --addrs, show the addresses of a running node that other nodes can pass to --bootstrap. Unless the network is
+private, or the node is open or listens only on loopback, each ends with the network's secret. Anyone who has that can join, read
+and write, so pass it on as you would a password. 'p2pnode status' shows the plain multiaddrs.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			// If the user named an API, query it: that node's files may not be on this machine.
 			if addrs || a.namedAPI() != "" {
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-					info, err := node.Node(ctx)
+					get := node.Node
+					if addrs {
+						get = node.NodeWithSecret
+					}
+					info, err := get(ctx)
 					if err != nil {
 						return err
 					}

@@ -15,10 +15,13 @@ func (a *app) linkCommand() *cobra.Command {
 	var shown string
 	c := &cobra.Command{
 		Use:   "link [TOPIC]",
-		Short: "Print the link with which any peer can subscribe to a topic",
-		Long: `Print the link to a published topic, or to any topic of an open network. It holds the network's name, the topic, the
-authorities and the addresses of up to three members, and no secret. It works for as long as one of those members keeps its
-address, so give them fixed ports.
+		Short: "Print the link with which a peer can subscribe to a topic",
+		Long: `Print the link to a published topic, or to any topic of a network without authorities. It holds the network's name, the
+topic, the authorities and the addresses of up to three members. It works for as long as one of those members keeps its address, so
+give them fixed ports.
+
+The link of an unlisted network also holds its secret, with which anyone can join and write. To let a peer only read, make the
+network private, and publish the topic.
 
 Pass it to 'p2pnode run --link', to subscriber.Open in Go, or to follow in JavaScript.
 
@@ -57,5 +60,8 @@ func (a *app) showLink(text string) {
 	a.printf("%s\n", plain(text))
 	if link, err := invite.ParseLink(text); err == nil { // otherwise a later release has made it
 		a.note("addresses in the link: %s", plain(strings.Join(invite.Token{Peers: link.Peers}.Endpoints(), ", ")))
+		if len(link.Secrets) > 0 {
+			a.note("the link holds the network's secret: anyone who has it can join, read and write")
+		}
 	}
 }

@@ -14,6 +14,7 @@ type linkContents struct {
 	Network     string       `json:"network"`
 	Topic       string       `json:"topic"`
 	Private     bool         `json:"private"`
+	HasSecret   bool         `json:"has_secret"`
 	Role        string       `json:"role"` // of a node that follows the link: reader or member
 	Authorities []string     `json:"authorities"`
 	Members     []linkMember `json:"members"`
@@ -44,6 +45,7 @@ func (a *app) inspectLink(text string, args []string) error {
 func contentsOf(link invite.Link) linkContents {
 	c := linkContents{
 		Schema: "p2pnode.link-contents/v1", Network: link.Network, Topic: link.Topic, Role: "member",
+		HasSecret:   len(link.Secrets) > 0,
 		Authorities: []string{}, Members: []linkMember{},
 	}
 	if len(link.Authorities) > 0 {
@@ -65,10 +67,13 @@ func contentsOf(link invite.Link) linkContents {
 // printLinkContents escapes every value, because a DNS name in an address can be any text.
 func (a *app) printLinkContents(c linkContents) {
 	line := func(label, value string) { a.printf("%-10s %s\n", label, plain(value)) }
-	if c.Private {
+	switch {
+	case c.Private:
 		line("network", c.Network+" (private)")
-	} else {
-		line("network", c.Network+" (open)")
+	case c.HasSecret:
+		line("network", c.Network+" (unlisted; the link holds its secret)")
+	default:
+		line("network", c.Network+" (no authority)")
 	}
 	line("topic", c.Topic)
 	for _, id := range c.Authorities {
@@ -84,7 +89,7 @@ func (a *app) printLinkContents(c linkContents) {
 		a.printf("\nWith 'p2pnode run --link', this node becomes a reader of the topic %s.\n", c.Topic)
 		a.printf("It cannot write, and sends the network none of its keys.\n")
 	} else {
-		a.printf("\nWith 'p2pnode run --link', this node becomes a full member of an open network.\n")
-		a.printf("It shares its keys with that network, and any peer can read and overwrite them.\n")
+		a.printf("\nWith 'p2pnode run --link', this node becomes a full member of that network.\n")
+		a.printf("It shares its keys with the network, and any member can read and overwrite them.\n")
 	}
 }

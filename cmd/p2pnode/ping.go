@@ -9,6 +9,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -26,7 +27,8 @@ connects to the peer first if necessary. PEER may also be HOST[:PORT]. The exit 
 				return usageError("--count %d: must be above zero", times)
 			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
-				return a.ping(ctx, node, args[0], times)
+				who, _ := bootstrap.CutSecret(args[0]) // a diagnostic joins no network
+				return a.ping(ctx, node, who, times)
 			})
 		},
 	}

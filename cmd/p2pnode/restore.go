@@ -15,7 +15,7 @@ func (a *app) restoreCommand() *cobra.Command {
 		Use:   "restore FILE|-",
 		Short: "Restore a backup, also onto new machines",
 		Long: `Restore the output of 'p2pnode backup', and print what was restored and what was not. Start the new authority and voters first,
-and run the command on the authority, or on any voter of an open network. The file may be gzipped. Use - to read standard input.
+and run the command on the authority, or on any voter of a network without one. The file may be gzipped. Use - to read standard input.
 The whole file is verified first, so a damaged one changes nothing.
 
 This node joins the backup's topics, and takes over their shared keys and finished jobs. The saved rules are added to the access list.

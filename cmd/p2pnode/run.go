@@ -28,8 +28,9 @@ leaving and exits. A second SIGINT or SIGTERM stops it immediately. For a node w
 'p2pnode stop --restarting'.
 
 Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
-A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, with
---network, finds the one of that name on the local network. Unknown peers on the Internet need an invite, or --open.
+A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network. Other nodes
+join it with an address that 'p2pnode id --addrs' prints on any member. Nodes with the same --network and network.secret also find each
+other on the local network.
 
 The line "ready" means that the node accepts commands. It also appears if the node cannot join its network, and a warning with the
 cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -11,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
@@ -25,7 +25,7 @@ import (
 // it is leaving. Finer detail goes to the log.
 func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log *slog.Logger, began time.Time) {
 	if !a.quiet {
-		a.showBanner(n.Info(), &cfg, roleByLink(ctx, n, &cfg))
+		a.showBanner(n, &cfg, roleByLink(ctx, n, &cfg))
 	}
 	select {
 	case <-ctx.Done():
@@ -76,10 +76,11 @@ type startedLine struct {
 	ID          string   `json:"id"`
 	Name        string   `json:"name"`
 	Network     string   `json:"network"`
+	Mode        string   `json:"mode"`
 	Profile     string   `json:"profile"`
 	Topics      []string `json:"topics"`
 	Listen      []string `json:"listen"`
-	Addrs       []string `json:"addrs"` // addresses that other nodes can bootstrap from
+	Addrs       []string `json:"addrs"` // the advertised multiaddrs, without a secret
 	Home        string   `json:"home"`
 	NewIdentity bool     `json:"new_identity"`
 	API         string   `json:"api"`
@@ -88,7 +89,14 @@ type startedLine struct {
 	Role        string   `json:"role,omitempty"` // with a link: reader or member
 }
 
-func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
+// showBanner shows the network's secret only on a terminal, because any other output may be a log.
+func (a *app) showBanner(n *node.Node, cfg *node.Config, role string) {
+	info := n.Info()
+	var open []peer.ID // another member may turn out to be open too
+	if cfg.Network.Open {
+		open = append(open, info.ID)
+	}
+	mode := node.ModeOf(info.Authorities, open)
 	addrs := make([]string, 0, len(info.Addrs))
 	for _, m := range info.Addrs {
 		addrs = append(addrs, m.String()+"/p2p/"+info.ID.String())
@@ -99,7 +107,7 @@ func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
 	}
 	if a.json {
 		_ = a.writeJSON(startedLine{ // a write error must not stop the node
-			Type: "started", ID: info.ID.String(), Name: info.Name, Network: info.Network, Profile: info.Profile,
+			Type: "started", ID: info.ID.String(), Name: info.Name, Network: info.Network, Mode: string(mode), Profile: info.Profile,
 			Topics: info.Topics, Listen: listen, Addrs: addrs, Home: info.Home, NewIdentity: info.NewKey, API: cfg.API.Listen,
 			DNS: cfg.DNS.Listen, Consul: cfg.Consul.Listen, Role: role,
 		})
@@ -108,13 +116,19 @@ func (a *app) showBanner(info node.Info, cfg *node.Config, role string) {
 	line := func(name, format string, args ...any) { a.printf("  %-10s  %s\n", name, fmt.Sprintf(format, args...)) }
 	a.printf("%s\n", readVersion())
 	line("node", "%s  %s", plain(info.Name), info.ID)
-	line("network", "%s (%s)", info.Network, openness(len(info.Authorities)))
+	line("network", "%s (%s)", info.Network, mode)
+	line("admits", "%s", whoCanJoin(mode, []string{info.ID.String()}))
 	if role != "" {
 		line("role", "%s", roleTexts[role])
 	}
 	line("listening", "%s", strings.Join(listen, "  "))
 	if share := shareable(info.Addrs); share != nil {
-		line("share this", "%s/p2p/%s", share, info.ID)
+		addr := share.String() + "/p2p/" + info.ID.String()
+		if whole := n.WithSecret(addr); whole == addr || isTerminal(a.out) {
+			line("share this", "%s", whole)
+		} else {
+			line("share this", "an address from: %s", a.next("id", "--addrs"))
+		}
 	}
 	for _, transport := range []string{"ws", "webtransport", "webrtc-direct"} {
 		if share := shareableOver(transport, info.Addrs); share != nil {
@@ -231,13 +245,17 @@ func notJoinedWarning(cause string) string {
 func (a *app) showLateJoin(ctx context.Context, n *node.Node, began time.Time, warn func(detail, hint string)) {
 	for {
 		round, cancel := context.WithTimeout(ctx, notJoinedEvery)
-		waiting := n.Replica().AwaitSync(round)
+		select {
+		case <-n.Replica().FirstSync():
+		case <-round.Done():
+		}
 		cancel()
+		synced, _ := n.Replica().Synced(ctx) // Status returns the same error
 		s, err := n.Status(ctx)
 		switch {
-		case err != nil, waiting != nil && !errors.Is(waiting, context.DeadlineExceeded):
+		case err != nil:
 			return
-		case waiting == nil:
+		case synced:
 			if !a.quiet {
 				a.showJoined(s, began)
 			}
@@ -249,8 +267,8 @@ func (a *app) showLateJoin(ctx context.Context, n *node.Node, began time.Time, w
 	}
 }
 
-// showJoined reports that the node has joined its network. It prints nothing for the first node, which has no bootstrap
-// peers.
+// showJoined reports that the node has joined its network. It prints no such line for the first node, which has no
+// bootstrap peers. It corrects the banner if another member is open.
 func (a *app) showJoined(s node.Status, began time.Time) {
 	switch {
 	case s.Bootstrap.Wanted == 0:
@@ -259,6 +277,13 @@ func (a *app) showJoined(s node.Status, began time.Time) {
 	default:
 		a.printf("joined: %d of %s, %s seen (%s)\n", s.Bootstrap.Connected, count(s.Bootstrap.Wanted, "bootstrap peer"),
 			count(s.Members.Alive, "member"), span(time.Since(began)))
+	}
+	if openedByOthers := len(s.OpenMembers) > 0 && s.OpenMembers[0] != s.Info.ID; openedByOthers && !a.json {
+		var ids []string
+		for _, id := range s.OpenMembers {
+			ids = append(ids, id.String())
+		}
+		a.printf("the network is open; who can join: %s\n", whoCanJoin(s.Mode(), ids))
 	}
 }
 

@@ -4,7 +4,6 @@ package main
 
 import (
 	"os"
-	"regexp"
 	"strings"
 	"unsafe"
 
@@ -12,14 +11,11 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// secretPattern matches an invite or a token of the API.
-var secretPattern = regexp.MustCompile(`(?i)(p2pinv1_|p2papi_)[\w-]{8,}`)
-
 // hideSecretArguments overwrites each argument from its first secret on, and leaves a copy of the original in os.Args. On Unix,
 // the strings of os.Args are the memory that ps shows to all users.
 func hideSecretArguments() {
 	for i, arg := range os.Args {
-		if match := secretPattern.FindStringSubmatchIndex(arg); match != nil {
+		if match := config.SecretPattern.FindStringSubmatchIndex(arg); match != nil {
 			os.Args[i] = strings.Clone(arg)
 			secret := unsafe.Slice(unsafe.StringData(arg), len(arg))[match[3]:]
 			copy(secret, strings.Repeat("x", len(secret)))
@@ -29,13 +25,13 @@ func hideSecretArguments() {
 
 // hideSecrets replaces the secrets that e quotes. If an invite was given in the wrong place, it names the right one.
 func hideSecrets(e *node.Error) {
-	if !secretPattern.MatchString(e.Detail + " " + e.Hint) {
+	if !config.SecretPattern.MatchString(e.Detail + " " + e.Hint) {
 		return
 	}
 	if e.Exit == node.ExitUsage && config.IsInvite(e.Detail) {
 		e.Hint = config.InviteHint
 	}
-	e.Detail = secretPattern.ReplaceAllString(e.Detail, "$1…")
-	e.Hint = secretPattern.ReplaceAllString(e.Hint, "$1…")
+	e.Detail = config.SecretPattern.ReplaceAllString(e.Detail, "$1…")
+	e.Hint = config.SecretPattern.ReplaceAllString(e.Hint, "$1…")
 	e.Err = nil // --verbose would print it
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -92,8 +93,9 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		return a.showProblems(s.Problems)
 	}
 	a.printf("%s  %s   up %s   %s   network %s (%s)\n\n", cell(s.Node.Name, 64), shortID(s.Node.ID),
-		span(seconds(s.Node.UptimeSeconds)), plain(s.Node.Version), plain(s.Network.Name), openness(len(s.Network.Authorities)))
+		span(seconds(s.Node.UptimeSeconds)), plain(s.Node.Version), plain(s.Network.Name), plain(s.Network.Mode))
 	line := func(name, format string, args ...any) { a.printf("%-13s  %s\n", name, fmt.Sprintf(format, args...)) }
+	line("who can join", "%s", whoCanJoin(node.Mode(s.Network.Mode), s.Network.OpenMembers))
 	switch s.Node.Role {
 	case "":
 	case string(gossipstate.RoleReader):
@@ -201,12 +203,23 @@ func trust(all []api.Trust, alive int) string {
 	return strings.Join(parts, ", ")
 }
 
-// openness returns the glossary's term for a network with this many authorities.
-func openness(authorities int) string {
-	if authorities == 0 {
-		return "open"
+// whoCanJoin explains a mode. open are the peer IDs of the members through which anyone can join.
+func whoCanJoin(mode node.Mode, open []string) string {
+	const maxNamed = 3
+	switch mode {
+	case node.ModePrivate:
+		return "only the members on the access list"
+	case node.ModeOpen:
+		var names []string
+		for _, id := range open[:min(len(open), maxNamed)] {
+			names = append(names, shortID(id))
+		}
+		if more := len(open) - maxNamed; more > 0 {
+			names = append(names, fmt.Sprintf("%d more", more))
+		}
+		return "anyone, through " + strings.Join(names, ", ")
 	}
-	return "private"
+	return "only peers with an address from 'p2pnode id --addrs', or with a grant"
 }
 
 // memberCount formats the number of members in each status. It omits zero counts, except that of alive members.

@@ -14,6 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 )
 
 const (
@@ -33,6 +35,7 @@ const (
 	fieldRelay
 	fieldRelayAddr
 	fieldTopic
+	fieldSecret
 )
 
 var errBadField = errors.New("one of its fields is not valid")
@@ -72,7 +75,8 @@ func checksum(b []byte) []byte {
 // fields holds a decoded token or link.
 type fields struct {
 	Token
-	topic string
+	topic   string
+	secrets []gate.Secret
 }
 
 // decode reads the link or invite with the given prefix in pasted text. Its errors never quote the text.
@@ -116,6 +120,11 @@ func (f *fields) set(field protowire.Number, value []byte) (err error) {
 		f.Network = string(value)
 	case fieldTopic:
 		f.topic = string(value)
+	case fieldSecret:
+		if len(value) != len(gate.Secret{}) {
+			return errBadField
+		}
+		f.secrets = append(f.secrets, gate.Secret(value))
 	case fieldName:
 		f.Name = string(value)
 	case fieldExpires:

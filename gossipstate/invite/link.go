@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -16,13 +17,15 @@ const linkPrefix = "p2plink1_"
 // ErrBadLink means that a text is not a whole link.
 var ErrBadLink = errors.New("the link is mistyped or incomplete")
 
-// Link is all that a subscriber needs to read a published topic, or any topic of an open network. It holds no secret.
-// An attacker who can alter a link can name other authorities, so pass it on as you would a public key.
+// Link is all that a subscriber needs to read a published topic, or any topic of a network without authorities.
+// An attacker who can alter a link can name other authorities, so pass it on as you would a public key. One with Secrets lets its
+// bearer join the network and write, so keep that as you would a password.
 type Link struct {
 	Network     string
 	Topic       string
-	Authorities []peer.ID       // none in an open network
+	Authorities []peer.ID       // none unless the network is private
 	Peers       []peer.AddrInfo // members that hold the topic
+	Secrets     []gate.Secret   // none if the network is private, or if the Peers need none
 }
 
 // String returns the text that ParseLink reads, as 'p2pnode link' prints it.
@@ -31,6 +34,9 @@ func (l Link) String() string {
 	b.add(fieldNetwork, []byte(l.Network))
 	b.addMembers(l.Authorities, l.Peers)
 	b.add(fieldTopic, []byte(l.Topic))
+	for _, s := range l.Secrets {
+		b.add(fieldSecret, s[:])
+	}
 	return b.encode(linkPrefix)
 }
 
@@ -50,6 +56,6 @@ func parseLink(text string) (Link, error) {
 	if err != nil {
 		return Link{}, err
 	}
-	link := Link{Network: f.Network, Topic: f.topic, Authorities: f.Authorities, Peers: f.Peers}
+	link := Link{Network: f.Network, Topic: f.topic, Authorities: f.Authorities, Peers: f.Peers, Secrets: f.secrets}
 	return link, errors.Join(wire.CheckName("network", link.Network), wire.CheckName("topic", link.Topic))
 }

@@ -3,20 +3,20 @@ package replica
 import (
 	"crypto/sha256"
 	"fmt"
-	"net/netip"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-msgio"
-	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -73,30 +73,16 @@ func TestNonMembersAreLetInAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, _ := c.admitted(0)
-		a.inLoop(t, func(tb *loop) { // use up the limit from many subnets
-			for i := range nonMemberBurst - 1 {
-				require.True(t, tb.nonMembers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
-			}
-		})
-		c.dial(c.raw().host, a.host)
-		c.dial(c.raw().host, a.host)
-		within(t, time.Second, "one of them is gone at once", func() bool { return a.count(CountAccess, "over_rate") == 1 })
-		within(t, 5*time.Second, "the other one later", func() bool { return len(a.host.Network().Peers()) == 0 })
-		require.EqualValues(t, 1, a.count(CountAccess, "not_member"))
-	})
-}
-
-func TestNonMembersOfOneNetworkKeepOutNoOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		limit, in := newNonMemberLimiter(), 0
-		for i := range 256 {
-			if limit.Allow(ipOf(multiaddr.StringCast(fmt.Sprintf("/ip4/11.0.0.%d/tcp/1", i)))) {
-				in++
-			}
+		const subnetBurst = 16
+		var dials sync.WaitGroup
+		for range subnetBurst + 1 {
+			stranger := c.raw().host
+			dials.Go(func() { _ = stranger.Connect(t.Context(), peer.AddrInfo{ID: a.host.ID(), Addrs: a.host.Addrs()}) }) // one is closed
 		}
-		require.Equal(t, subnetBurst, in)
-		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/ip4/11.0.1.1/tcp/1"))))
-		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/dns4/example.org/tcp/1"))))
+		dials.Wait()
+		within(t, time.Second, "one of them is gone at once", func() bool { return a.count(CountAccess, "over_rate") == 1 })
+		within(t, 5*time.Second, "the others later", func() bool { return len(a.host.Network().Peers()) == 0 })
+		require.EqualValues(t, subnetBurst, a.count(CountAccess, "not_member"))
 	})
 }
 
@@ -122,28 +108,6 @@ func TestOnlyListsOfAuthoritiesAreTakenFromANonMember(t *testing.T) {
 	})
 }
 
-func TestProgressExtendsTheListExchangeTimeoutOnlyForMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		a, members := c.admitted(1)
-		outsider := c.raw().host
-		c.dial(outsider, a.host)
-		within(t, time.Second, "it is connected", func() bool { return len(a.host.Network().ConnsToPeer(outsider.ID())) > 0 })
-		member, cancel := a.listContext(t.Context(), a.host.Network().ConnsToPeer(members[0].host.ID())[0])
-		defer cancel()
-		nonMember, cancel := a.listContext(t.Context(), a.host.Network().ConnsToPeer(outsider.ID())[0])
-		defer cancel()
-		for range 3 {
-			time.Sleep(listTimeout / 2)
-			progress.Note(member)
-			progress.Note(nonMember)
-		}
-		require.NoError(t, member.Err())
-		require.Error(t, nonMember.Err())
-		within(t, listTimeout+time.Second, "a stalled exchange ends", func() bool { return member.Err() != nil })
-	})
-}
-
 func TestLargeListCrossesASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, key := newCluster(t), newKey(t)
@@ -165,8 +129,8 @@ func TestLargeListCrossesASlowLink(t *testing.T) {
 
 		member.inLoop(t, func(l *loop) { l.sessionBytes = 96 << 10 }) // as through a limited relay
 		began := time.Now()
-		c.dial(bare(joiner.host), member.host) // only the list can show that this peer is a member
-		within(t, firstListTimeout, "the joiner has the list", joiner.gate.holdsList)
-		require.Greater(t, time.Since(began), listTimeout)
+		c.dial(gate.Bare(joiner.host), member.host) // only the list can show that this peer is a member
+		within(t, 2*time.Minute, "the joiner has the list", joiner.gate.HoldsList)
+		require.Greater(t, time.Since(began), 10*time.Second, "the limit for any other exchange with a non-member")
 	})
 }

@@ -36,7 +36,7 @@ func actorOf(ctx context.Context) string {
 // AccessLog returns the most recent changes that the authorities have made to the access list, oldest first. Error:
 // ErrOpenNetwork.
 func (r *Replica) AccessLog() ([]gossipstate.AccessEvent, error) {
-	if r.gate == nil {
+	if !r.gate.Private() {
 		return nil, ErrOpenNetwork
 	}
 	return r.gate.List().Log(), nil

@@ -133,7 +133,7 @@ func TestOnlyGrantedNodesCanJoin(t *testing.T) {
 		require.False(t, list.Held)
 		require.True(t, list.Refused)
 		require.Zero(t, stranger.digest(t, "members", a.self), "it does not see the authority's tags")
-		require.Equal(t, stranger.host.ID(), a.gate.refusedLately()[0].ID)
+		require.Equal(t, stranger.host.ID(), a.gate.RefusedLately()[0].ID)
 		require.Empty(t, list.Role)
 		for _, n := range []*node{a, b, other} {
 			require.Equal(t, "teal", n.get(t, "color"))

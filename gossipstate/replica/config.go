@@ -58,7 +58,7 @@ type Config struct {
 	KeepAfter time.Duration
 	// TimeLimits makes the node forget a silent member after Liveness.ForgetAfter even if shared keys depend on it, and
 	// set aside stored state that is half as old. Set it in an open network that untrusted peers can reach, because their
-	// keys would otherwise stay forever. A Gate or Liveness.Trusting overrides it. Default false.
+	// keys would otherwise stay forever. A private network or Liveness.Trusting overrides it. Default false.
 	TimeLimits bool
 
 	// MaxMemory is the memory budget for the state of all owners on all topics, in bytes, as estimated by gossipstate.Footprint. State
@@ -71,7 +71,7 @@ type Config struct {
 	// LargeState raises the limits of each owner on each topic from wire.MaxEntries and wire.MaxBytes to wire.MaxLargeEntries and
 	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all running members do.
 	// Default true, as for a node. Turn it off in an open network that untrusted peers can reach, where a single peer could
-	// otherwise fill the memory. A replica with a Gate and a Follower always have the large limits.
+	// otherwise fill the memory. A replica of a private network and a Follower always have the large limits.
 	LargeState bool
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
 	// They are limited to 4 MiB per topic.
@@ -89,7 +89,8 @@ type Config struct {
 	// one goroutine, so it must not block. If it is nil, a node that knows no members is current after FirstSync.
 	ExpectsPeers func(empty bool) bool
 	// Peers are nodes that a Follower or a reader dials until one of them, or a member that it has learnt, is current. It uses
-	// one at first. An entry without ID stands for whichever peer answers: see bootstrap.ParseSeeds. Members ignore Peers.
+	// one at first. An entry without ID stands for whichever peer answers: see bootstrap.ParseSeeds. A member does not
+	// dial them. Any replica admits those that have an ID.
 	Peers []peer.AddrInfo
 	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
@@ -99,10 +100,18 @@ type Config struct {
 	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
 	// New and Subscribe return ErrForeignStore if it was used with another Network; see also CheckStore.
 	Store *store.Store
-	// Gate enables access control: only peers to which an authority has granted membership take part. Create pubsub on the host
-	// that Gate.Guard returns; otherwise PullOnly is set, so that no rumor reaches a non-member. The default, nil, means an open
-	// network.
+	// Gate decides which peers take part. Set it to make the network private; then only peers to which an authority has granted
+	// membership do. Create pubsub on the host that Gate.Guard returns; otherwise PullOnly is set in a private network, so that no
+	// non-member learns anything. The default, nil, is the gate of a network without authorities: see Secret and Open.
 	Gate *Gate
+	// Secret admits this host to a network without authorities, and admits the peers that know it. It is an address that a member
+	// has printed, the result of Replica.Secret, or a passphrase of at least 16 characters that all hosts share. Without it, the host
+	// needs a grant to join, and starts a network with a secret of its own. A host remembers its network's secret in a file beside
+	// the Store. Hosts that listen only on loopback need no secret for each other.
+	Secret string
+	// Open lets anyone who can reach this host join a network without authorities, and so read, overwrite and delete all its keys.
+	// Default false.
+	Open bool
 	// MaxReaders is how many non-members this node serves the published topics to at once; see gossipstate.Access.Publish.
 	// It sends further ones to other members. Default 512 (guess), range 0 to 10,000. A Follower serves none.
 	MaxReaders int
@@ -202,9 +211,9 @@ func inRange[T cmp.Ordered](what string, v, least, most T) error {
 }
 
 // trusted reports whether this node is a member of a network whose peers are trusted not to fill its memory on purpose.
-func (r *Replica) trusted() bool { return !r.follows && (r.cfg.Liveness.Trusting || r.gate != nil) }
+func (r *Replica) trusted() bool { return !r.follows && (r.cfg.Liveness.Trusting || r.gate.Private()) }
 
 // keepsKeys reports whether time alone never removes a shared key from this replica.
 func (r *Replica) keepsKeys() bool {
-	return !r.cfg.TimeLimits || r.cfg.Liveness.Trusting || r.gate != nil
+	return !r.cfg.TimeLimits || r.cfg.Liveness.Trusting || r.gate.Private()
 }

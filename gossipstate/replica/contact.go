@@ -29,8 +29,8 @@ const (
 	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current.
 	// A Replica is also cut off while it lacks state that exceeds its memory budget or its limits: see Contact.Err.
 	ContactCutOff ContactState = "cut-off"
-	// ContactNotAdmitted means that a node or the access list has said that this node is not a member of a network with
-	// authorities, or that a reader's topic is not published. A node that has heard neither is ContactSyncing.
+	// ContactNotAdmitted means that a node or the access list has said that this node is not admitted,
+	// or that a reader's topic is not published. A node that has heard neither is ContactSyncing.
 	ContactNotAdmitted ContactState = "not-admitted"
 )
 
@@ -43,8 +43,9 @@ type Contact struct {
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
-	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, or if a reader's topic is not
-	// published. For either kind of reader, it wraps ErrTooManyReaders while it waits for a member that has room.
+	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, if a reader's topic is not
+	// published, or if it has no authorities and is refused.
+	// For either kind of reader, it wraps ErrTooManyReaders while it waits for a member that has room.
 	Err error `json:"-"`
 	// Failure says for humans why the latest dials or the latest sync of a Follower or a reader have failed. It is "" if none has,
 	// and while the topic is current.

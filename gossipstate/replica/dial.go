@@ -22,7 +22,7 @@ import (
 
 // dialRule returns the rule for the addresses of members.
 func dialRule(h host.Host, cfg *Config) *addrrank.Rule {
-	rule := &addrrank.Rule{Host: h, Trusted: cfg.Liveness.Trusting || cfg.Gate != nil}
+	rule := &addrrank.Rule{Host: h, Trusted: cfg.Liveness.Trusting || cfg.Gate != nil && cfg.Gate.Private()}
 	if gater := cfg.Gater; gater != nil {
 		rule.Allows = func(p peer.ID, addr multiaddr.Multiaddr) bool {
 			return gater.InterceptPeerDial(p) && gater.InterceptAddrDial(p, addr)

@@ -26,5 +26,6 @@
 //	forward/1.0.0     confirmations from members that cannot be dialled
 //	beat/1.0.0        heartbeats and fingerprints between neighbours
 //	access/1.0.0      the access lists of a private network
+//	secret/1.0.0      the secret of any other network
 //	feed/1.0.0        published topics, for readers
 package replica

@@ -37,8 +37,8 @@ func (r *Replica) holderConfig() holder.Config {
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
 		SketchCells: func(owners int) int { return max(sketchCells, 2*owners) },
 	}
-	if r.gate != nil {
-		cfg.Authorities, cfg.MayRead = r.gate.roots, !c.AwaitGrant
+	if r.gate.Private() {
+		cfg.Authorities, cfg.MayRead = r.gate.Authorities(), !c.AwaitGrant
 	}
 	return cfg
 }
@@ -50,7 +50,7 @@ func (d driver) Sign(message []byte) []byte  { return d.t.r.sign(message) }
 func (d driver) Name(peer wire.ID) string    { return d.t.peerOf(peer).String() }
 func (d driver) Connected(peer wire.ID) bool { return d.t.r.isConnected(PeerOf(peer)) }
 func (d driver) HasPeers() bool {
-	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.listens)
+	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.Listens)
 }
 
 func (d driver) NewChain() (seed [16]byte, length uint32) {
@@ -92,6 +92,9 @@ func (d driver) Log(level holder.Level, message string, args ...any) {
 
 func (d driver) Notify(topic *holder.Topic, events []gossipstate.Event, cause holder.Cause) {
 	tt := d.t.topics[topic.Name]
+	if topic.Name == wire.Members {
+		d.t.noteMemberEvents(events)
+	}
 	if cause != holder.CauseEvicted {
 		tt.notify(events, Cause(cause), d.t.view.Access())
 		return
@@ -130,7 +133,7 @@ func (d driver) Transition(tr *liveness.Transition) {
 
 func (d driver) AccessChanged(old *gossipstate.Access) {
 	t, list := d.t, d.t.view.Access()
-	t.r.gate.set(list)
+	t.r.gate.SetList(list)
 	t.updateReading()
 	if old == nil || t.tasks == nil {
 		return // the replica is still starting
@@ -142,12 +145,12 @@ func (d driver) AccessChanged(old *gossipstate.Access) {
 		case list.Member(id):
 			t.connected(p)
 		default:
-			t.tasks.spawn(func(context.Context) { t.r.disconnect(p, "revoked", t.r.bare.Network().ConnsToPeer(p)...) })
-			t.exchangeAsGuest(p, true) // the peer may bring a later list that admits it again
+			t.tasks.spawn(func(context.Context) { t.r.gate.Disconnect(p, "revoked", t.r.bare.Network().ConnsToPeer(p)...) })
+			t.r.gate.ExchangeAsGuest(p, true) // the peer may bring a later list that admits it again
 		}
 	}
 	if !t.view.Reads() {
-		t.r.dialNewMembers(t.tasks, t.view.GrantedSince(old))
+		t.r.dialNewMembers(t.tasks, peersOf(t.view.GrantedSince(old)))
 	}
 }
 
@@ -167,7 +170,7 @@ func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now tim
 	switch t := d.t; {
 	case t.r.follows:
 		fault = t.followerFault(now)
-	case t.view.IsRefused() && t.wantsFeed():
+	case t.view.IsRefused() && (t.wantsFeed() || !t.r.gate.Private()):
 		fault = t.notAdmitted()
 	}
 	var failure string

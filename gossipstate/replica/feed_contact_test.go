@@ -106,7 +106,7 @@ func TestRunningReaderAsksForANewLinkWhenItsMemberHasAnotherAuthority(t *testing
 				f.authority.grant(t, member)
 				require.NoError(t, f.publish("main"))
 				member.reach(f.authority)
-				within(t, time.Minute, "the member serves readers", func() bool { return member.gate.server() != nil })
+				within(t, time.Minute, "the member serves readers", func() bool { return member.gate.Serving() })
 				reader.reach(member)
 
 				reader.comesToBe(ContactNotAdmitted)

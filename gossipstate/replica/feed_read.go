@@ -16,9 +16,10 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -170,9 +171,9 @@ func (t *loop) noteRoom(p peer.ID, g session.Greeting) {
 	}
 	var cause string
 	switch g.Limit {
-	case session.LimitReaders:
+	case readers.LimitReaders.Name:
 		cause = "has reached its limit of readers; ask its operator to raise network.max_readers"
-	case session.LimitSubnet:
+	case readers.LimitSubnet.Name:
 		cause = "has reached its limit of readers from this subnet; let programs here share one reading node"
 	default:
 		t.redial.failure = fmt.Sprintf("member %s does not hold the topic; ask its operator to join it, or for a new link", p)
@@ -244,14 +245,10 @@ func (r *Replica) notPublished(topics, published []string) error {
 // member.
 func (t *loop) updateReading() {
 	r := t.r
-	switch {
-	case t.view.Reads() == r.IsReader():
+	if t.view.Reads() == r.IsReader() {
 		return
-	case t.view.Reads():
-		r.gate.reading.Store(r)
-	default:
-		r.gate.reading.Store(nil)
 	}
+	r.gate.SetReading(t.view.Reads())
 	if t.tasks == nil {
 		return // the replica is still starting
 	}

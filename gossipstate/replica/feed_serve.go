@@ -19,9 +19,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -45,26 +45,26 @@ func (r *Replica) serves(topic string) bool {
 // updateServing starts or stops serving readers, and frees the slots of those that have gone or have become members.
 func (t *loop) updateServing() {
 	r := t.r
-	if r.gate == nil || r.follows {
+	if !r.gate.Private() || r.follows {
 		return
 	}
 	publishes := !t.view.Reads() && t.view.Admitted() && len(t.view.Access().Published()) > 0
-	switch serving := r.gate.server() != nil; {
+	switch serving := r.gate.Serving(); {
 	case publishes && !serving:
-		r.gate.serving.Store(r)
+		r.gate.SetServing(true)
 		r.bare.SetStreamHandler(r.feedProtocol(), t.tasks.handler(r.serveFeed))
-		r.gate.set(t.view.Access()) // announces the published topics, and wakes the streams that wait for the gate
+		r.gate.SetList(t.view.Access()) // announces the published topics, and wakes the streams that wait for the gate
 	case !publishes && serving:
 		for _, c := range r.stopServing() {
-			t.tasks.spawn(func(context.Context) { r.disconnect(c.RemotePeer(), "unpublished", c) })
+			t.tasks.spawn(func(context.Context) { r.gate.Disconnect(c.RemotePeer(), "unpublished", c) })
 		}
 	}
-	r.freeSlots()
+	r.gate.FreeSlots()
 }
 
 // stopServing returns the connections of the former readers.
 func (r *Replica) stopServing() []network.Conn {
-	if r.gate.serving.Swap(nil) != nil {
+	if r.gate.SetServing(false) {
 		r.bare.RemoveStreamHandler(r.feedProtocol())
 	}
 	return r.readers.Remove(func(*readers.Slot) bool { return true })
@@ -80,14 +80,14 @@ func (r *Replica) handleAccess(tasks *tasks) {
 		if s.Protocol() == r.feedProtocol() {
 			r.serveFeed(ctx, s)
 		} else {
-			r.serveList(ctx, s)
+			r.gate.ServeLists(ctx, s, func(ctx context.Context) { r.answerList(ctx, s) })
 		}
 	}))
 }
 
 // isListedMember reports whether this node holds the whole access list, and is a member by it.
 func (r *Replica) isListedMember() bool {
-	return !r.follows && !r.IsReader() && r.gate.holdsList() && r.gate.Admits(r.host.ID())
+	return !r.follows && !r.IsReader() && r.gate.HoldsList() && r.gate.Admits(r.host.ID())
 }
 
 // serveFeed handles a feed stream, which any peer may open.
@@ -129,7 +129,7 @@ func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 	err = r.writeFeed(ctx, f, encoded)
 	if greeting.Status != session.StatusReader {
 		_, _, err = session.ReadRequest(f) // the connection may be closed next, so wait until the peer has read it
-		r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.referred = greeting.Status == session.StatusFull })
+		r.gate.Refer(stream.Conn(), greeting.Status == session.StatusFull)
 		return err
 	}
 	if err == nil {
@@ -193,11 +193,11 @@ func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHel
 		return session.Greeting{Status: session.StatusMember}, nil
 	case len(published) == 0:
 		return session.Greeting{Status: session.StatusRefused, Topics: r.gate.List().Published()}, nil
-	case r.gate.server() == nil, !slices.ContainsFunc(published, r.hasTopic):
+	case !r.gate.Serving(), !slices.ContainsFunc(published, r.hasTopic):
 		g.Status = session.StatusFull
 	default:
 		g.Status = session.StatusReader
-		if refusal := r.addReader(c, true); refusal != nil {
+		if refusal := r.gate.AddReader(c, true); refusal != nil {
 			g.Status, g.Limit = session.StatusFull, refusal.Name
 		}
 	}

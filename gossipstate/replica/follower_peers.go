@@ -24,7 +24,7 @@ func (t *loop) isOfNetwork(p peer.ID) bool {
 	if !t.r.selectsPeers() || t.redial.known.find(p) != nil {
 		return true
 	}
-	if t.r.gate != nil {
+	if t.r.gate.Private() {
 		return t.r.gate.Admits(p)
 	}
 	id, err := OwnerOf(p)
@@ -34,7 +34,7 @@ func (t *loop) isOfNetwork(p peer.ID) bool {
 // linkLateMembers begins to use the peers that were connected before they became known as members of an open network. With a
 // gate, a change of the access list does that.
 func (t *loop) linkLateMembers() {
-	if !t.r.selectsPeers() || t.r.gate != nil {
+	if !t.r.selectsPeers() || t.r.gate.Private() {
 		return
 	}
 	for _, p := range t.r.host.Network().Peers() {

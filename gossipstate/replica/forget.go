@@ -92,7 +92,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	if err != nil {
 		return ForgetResult{}, err
 	}
-	result := ForgetResult{Local: r.gate == nil}
+	result := ForgetResult{Local: !r.gate.Private()}
 	stopped := r.do(ctx, func(t *loop) {
 		if _, err = t.forgettable(owner); err == nil && !result.Local && !t.view.Access().Authority(r.self) {
 			err = ErrNoAuthority

@@ -42,22 +42,3 @@ func TestMemberThatHasForgottenItsAuthorityGetsNothing(t *testing.T) {
 		})
 	}
 }
-
-func TestConnectionCarriesStateOnlyToAGateOrAPureClient(t *testing.T) {
-	const sync, dialback = "/p2pnode/test/sync/1.0.0", "/p2pnode/test/dialback/1.0.0"
-	starting := identity{known: true, isNode: true}
-	for name, c := range map[string]struct {
-		state          exchangeState
-		sync, dialback bool
-	}{
-		"not identified yet":       {exchangeState{}, false, false},
-		"has requested the list":   {exchangeState{requests: 1}, true, true},
-		"announces a gate":         {exchangeState{identity: identity{known: true, hasGate: true, servesState: true}}, true, true},
-		"serves state without":     {exchangeState{identity: identity{known: true, servesState: true}}, false, false},
-		"JavaScript client":        {exchangeState{identity: identity{known: true}}, true, true},
-		"netcheck, or starting":    {exchangeState{identity: starting}, false, true},
-		"started, and a lost push": {exchangeState{identity: starting, requests: 1}, true, true},
-	} {
-		require.Equal(t, []bool{c.sync, c.dialback}, []bool{c.state.mayCarry(sync), c.state.mayCarry(dialback)}, name)
-	}
-}

@@ -131,7 +131,7 @@ func TestGuestKeepsTheApplicationsPeersAndShowsThemNothing(t *testing.T) {
 					require.NotContains(t, received.String(), "/p2pnode/")
 				}
 
-				// A stream that waits at the gate when the replica stops would outlive the test by up to gateTimeout.
+				// A stream that waits at the gate when the replica stops would outlive the test by up to 8 s.
 				stranger.kill()
 				within(t, time.Minute, "the non-member has disconnected", func() bool { return !guest.isConnected(stranger.host.ID()) })
 			})

@@ -20,7 +20,7 @@ import (
 // Network returns the name of the replica's network.
 func (r *Replica) Network() string { return r.cfg.Network }
 
-// Host returns the replica's host. In a network with authorities its streams are restricted to members, so a layer must register its
+// Host returns the replica's host. Its streams are restricted to admitted peers, so a layer must register its
 // protocols here.
 func (r *Replica) Host() host.Host { return r.host }
 
@@ -55,7 +55,7 @@ func (r *Replica) Stream(ctx context.Context, member peer.ID, id protocol.ID) (n
 }
 
 // HasAuthorities reports whether the network admits only members that an authority has granted.
-func (r *Replica) HasAuthorities() bool { return r.gate != nil }
+func (r *Replica) HasAuthorities() bool { return r.gate.Private() }
 
 // Admitted reports whether this node takes part in the network: its access list, if any, names it, and its peers do not refuse it. It is
 // cheaper than Access. Errors: ErrStopped and that of ctx.
@@ -66,7 +66,7 @@ func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
 
 // ReadOnly reports whether the access list gives p the role gossipstate.RoleReadOnly.
 func (r *Replica) ReadOnly(p peer.ID) bool {
-	if r.gate == nil {
+	if !r.gate.Private() {
 		return false
 	}
 	owner, err := OwnerOf(p)
@@ -80,15 +80,14 @@ func (r *Replica) Contributes(p peer.ID, prefix string) bool { return r.Contribu
 
 // ContributesUnder is like Contributes for the first of the prefixes that has a write rule.
 func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
-	if r.gate == nil {
+	if !r.gate.Private() {
 		return true
 	}
 	owner, err := OwnerOf(p)
-	r.gate.mu.Lock()
-	defer r.gate.mu.Unlock()
-	member := err == nil && r.gate.list.Member(owner) && !r.gate.list.ReadOnly(owner)
+	list := r.gate.List()
+	member := err == nil && list.Member(owner) && !list.ReadOnly(owner)
 	for _, prefix := range prefixes {
-		if ruled, writers, _ := r.gate.list.Writers().Rule(prefix); ruled == prefix {
+		if ruled, writers, _ := list.Writers().Rule(prefix); ruled == prefix {
 			return member && slices.Contains(writers, owner)
 		}
 	}

@@ -115,7 +115,7 @@ func (r *Replica) subscribeHost() (event.Subscription, error) {
 func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 	defer sub.Close()
 	for _, p := range r.host.Network().Peers() {
-		r.noteStoredIdentity(p)
+		r.gate.NoteStoredIdentity(p)
 		r.do(ctx, func(t *loop) { t.connected(p) })
 	}
 	for {
@@ -125,10 +125,10 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 		case e := <-sub.Out():
 			switch e := e.(type) {
 			case event.EvtPeerIdentificationCompleted:
-				r.noteIdentity(e.Conn, e.AgentVersion, e.Protocols)
+				r.gate.NoteIdentity(e.Conn, e.AgentVersion, e.Protocols)
 				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerIdentificationFailed:
-				r.noteStoredIdentity(e.Peer)
+				r.gate.NoteStoredIdentity(e.Peer)
 			case event.EvtPeerProtocolsUpdated:
 				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerConnectednessChanged:
@@ -157,14 +157,14 @@ func (t *loop) connected(p peer.ID) {
 		t.dropGuess(p)
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
-	t.exchangeAsGuest(p, false)
+	t.r.gate.ExchangeAsGuest(p, false)
 	if t.view.MayRead() && t.r.speaks(p, t.r.feedProtocol()) {
 		t.r.readFeedsSoon()
 	}
 	if !t.r.isConnected(p) || !t.r.gate.Admits(p) || t.view.Reads() {
 		return
 	}
-	if !t.r.speaks(p, t.r.syncProtocol()) || t.r.isUnguarded(p) {
+	if !t.r.speaks(p, t.r.syncProtocol()) || t.r.gate.IsUnguarded(p) {
 		if l := t.links[p]; l != nil {
 			l.TakesSyncs = false
 		}

@@ -33,8 +33,6 @@ type Description struct {
 	// IP is the one of the IP addresses in Addrs under which the node and its services are listed. A space and one of the
 	// other IP family may follow. If it is empty, readers guess; "none" means that the node has no usable address.
 	IP string
-
-	LocalOnly bool // the node accepts no unknown peer from the Internet, so links should name other members
 }
 
 // values returns the entries that represent d, in a fixed order. An empty value means that the field is not published.
@@ -46,14 +44,10 @@ func (d *Description) values() []gossipstate.Mutation {
 			panic("replica: strings always have a JSON form: " + err.Error())
 		}
 	}
-	var accepts []byte
-	if d.LocalOnly {
-		accepts = []byte("local")
-	}
 	return []gossipstate.Mutation{
 		{Key: holder.KeyName, Value: []byte(d.Name)}, {Key: holder.KeyAgent, Value: []byte(d.Agent)},
 		{Key: holder.KeyTags, Value: tags}, {Key: holder.KeyAddrs, Value: d.Addrs}, {Key: holder.KeyCoord, Value: d.Coordinate},
-		{Key: holder.KeyIP, Value: []byte(d.IP)}, {Key: holder.KeyAccepts, Value: accepts},
+		{Key: holder.KeyIP, Value: []byte(d.IP)},
 	}
 }
 

@@ -4,26 +4,14 @@ package replica
 
 import (
 	"reflect"
-	"runtime"
 	"slices"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
-)
 
-// calledByNewPubSub reports whether pubsub.NewPubSub is among the callers. That function registers the stream handlers of
-// every router, whatever their protocol IDs are, and however the application has wrapped the host.
-func calledByNewPubSub() bool {
-	constructor := runtime.FuncForPC(reflect.ValueOf(pubsub.NewPubSub).Pointer()).Name()
-	counters := make([]uintptr, 64) // far more than any chain of host wrappers needs
-	frames := runtime.CallersFrames(counters[:runtime.Callers(0, counters)])
-	for {
-		if f, more := frames.Next(); f.Function == constructor || !more {
-			return f.Function == constructor
-		}
-	}
-}
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/edge"
+)
 
 // checkPubsub warns if pubsub cannot exchange rumors with nodes, and sets PullOnly if they would be rejected. It must precede Run.
 func (r *Replica) checkPubsub() {
@@ -33,6 +21,12 @@ func (r *Replica) checkPubsub() {
 	if fault := signingFault(r.pubsub, r.host.ID(), r.follows); fault != "" {
 		r.log.Warn("pubsub "+fault+", so changes spread only by syncs, which is slower",
 			"hint", "use pubsub.StrictSign with the host as the author, or set Config.PullOnly")
+		r.cfg.PullOnly = true
+		return
+	}
+	if r.unguarded && !r.follows && !edge.Supports(r.pubsub) {
+		r.log.Warn("pubsub cannot send a rumor to chosen peers, so changes spread only by syncs, which is slower",
+			"hint", "use gossipsub, or create pubsub on the host that Gate.Guard returns")
 		r.cfg.PullOnly = true
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/multiformats/go-multistream"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
 )
 
@@ -25,9 +26,7 @@ func PubsubHost(h host.Host) host.Host { return OwnPubsubHost(h, func(peer.ID) b
 // OwnPubsubHost is PubsubHost for a host that has no other use. If a peer's pubsub can no longer be reached and isListener returns
 // true for it, all its connections are closed, so that it dials again.
 func OwnPubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
-	if guarded, ok := h.(*guardedHost); ok {
-		guarded.gate.fansOut.Store(true)
-	}
+	gate.FanOut(h)
 	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
 		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)
 	}, isListener)
@@ -35,10 +34,7 @@ func OwnPubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
 
 // onConn returns a host with the guards of h that opens its streams on c.
 func onConn(h host.Host, c network.Conn) host.Host {
-	if guarded, ok := h.(*guardedHost); ok {
-		return guarded.gate.Guard(onConn(guarded.Host, c))
-	}
-	return connHost{h, c}
+	return gate.Within(h, func(bare host.Host) host.Host { return connHost{bare, c} })
 }
 
 type connHost struct {

@@ -32,7 +32,7 @@ func (t *loop) reidentify(now time.Time) {
 	t.reidentified = now
 	due := slices.DeleteFunc(r.bare.Network().Conns(), func(c network.Conn) bool {
 		doublings := func(at time.Time) int { return bits.Len(uint(max(0, at.Sub(c.Stat().Opened)/time.Second))) }
-		return doublings(now) == doublings(last) || r.gate.hasSlot(c) || t.hasAllProtocols(c.RemotePeer())
+		return doublings(now) == doublings(last) || r.gate.HasSlot(c) || t.hasAllProtocols(c.RemotePeer())
 	})
 	t.rng.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 	for _, c := range due[:min(len(due), maxReidentified)] {
@@ -78,7 +78,7 @@ func (r *Replica) askProtocols(ctx context.Context, c network.Conn) error {
 	if err := r.bare.Peerstore().AddProtocols(p, added...); err != nil {
 		return err
 	}
-	r.noteIdentity(c, answer.GetAgentVersion(), protocols)
+	r.gate.NoteIdentity(c, answer.GetAgentVersion(), protocols)
 	updates, err := r.bare.EventBus().Emitter(new(event.EvtPeerProtocolsUpdated))
 	if err != nil {
 		return err

@@ -106,7 +106,7 @@ func (rs *Restoration) Begin(ctx context.Context) error {
 // Access adds the backup's rules to the access list, except those that the network has changed or removed since. If any
 // is to be added, this node must be an authority. Errors: those of EditAccess.
 func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) {
-	if rs.r.gate == nil {
+	if !rs.r.gate.Private() {
 		return 0, 0, ErrOpenNetwork
 	}
 	stopped := rs.r.do(ctx, func(t *loop) {

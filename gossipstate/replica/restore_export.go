@@ -168,8 +168,8 @@ type backup struct {
 // newBackup returns an empty backup of this node's network.
 func (r *Replica) newBackup(o AdoptOptions) *backup {
 	var roots []gossipstate.ID
-	if r.gate != nil {
-		roots = r.gate.roots
+	if r.gate.Private() {
+		roots = r.gate.Authorities()
 	}
 	return backupOf(r.self, r.cfg.Network, roots, o)
 }

@@ -31,7 +31,7 @@ func (r *Replica) replaceableConns() []network.Conn {
 	}
 	conns := r.bare.Network().Conns()
 	if r.cfg.OwnsHost {
-		return slices.DeleteFunc(conns, r.gate.hasSlot)
+		return slices.DeleteFunc(conns, r.gate.HasSlot)
 	}
 	used := map[peer.ID]bool{}
 	for _, c := range conns {

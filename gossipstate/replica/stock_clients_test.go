@@ -155,7 +155,7 @@ func TestARefusedFollowerIsToldWhyAndJoinsOnceGranted(t *testing.T) {
 				require.ErrorContains(t, err, grant)
 				time.Sleep(3 * time.Minute)
 				require.Contains(t, log.String(), grant)
-				require.LessOrEqual(t, strings.Count(log.String(), grant), refusalLogBurst+3)
+				require.LessOrEqual(t, strings.Count(log.String(), grant), 5+3, "a burst, and then one a minute")
 
 				authority.grant(t, n)
 				if !knowsAuthority { // it would pass the state on to any peer
@@ -163,7 +163,7 @@ func TestARefusedFollowerIsToldWhyAndJoinsOnceGranted(t *testing.T) {
 					require.ErrorContains(t, follower.AwaitSync(t.Context()), "Config.Gate")
 					require.Empty(t, n.get(t, "color"))
 					n.kill()
-					time.Sleep(gateTimeout)
+					time.Sleep(8 * time.Second) // until the streams that wait at the gate have ended
 					return
 				}
 				within(t, time.Minute, "it is admitted", func() bool { return follower.AwaitSync(t.Context()) == nil })

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -155,7 +155,7 @@ func (t *Topic) adopt(ctx context.Context, owner gossipstate.ID, scope keeper.Sc
 			return keeper.Count{}, err
 		}
 	}
-	if written > 0 && t.r.gate != nil {
+	if written > 0 && t.r.gate.Private() {
 		ctx, cancel := context.WithTimeout(ctx, keptSeenWithin+time.Duration(adoption.Copied)*keptSeenPerKey)
 		defer cancel()
 		_, _, _ = t.WaitSeen(ctx, written, -1) // anti-entropy reaches the rest

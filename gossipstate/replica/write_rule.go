@@ -11,7 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 )
 
 // ErrNotMember is returned when write access is granted to a peer that is not a member.
@@ -77,7 +77,7 @@ type RuleImpact struct {
 // RuleImpact predicts the effect of c. If this node will have to adopt values, it first syncs with the other holders,
 // until 5 s pass without progress. Once c is in force, the result counts what still waits for adoption. Error: ErrOpenNetwork.
 func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact, err error) {
-	if t.r.gate == nil {
+	if !t.r.gate.Private() {
 		return impact, ErrOpenNetwork
 	}
 	before := t.r.gate.List()

@@ -43,9 +43,9 @@ func TestTheAccessListIsShownWithFullIDs(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	s := serve(t, n)
-	open, err := s.client.Access(t.Context())
+	unlisted, err := s.client.Access(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, AccessList{Schema: "p2pnode.access/v1", Open: true, Authorities: []string{}, Rules: []AccessRule{}}, open)
+	require.Equal(t, AccessList{Schema: "p2pnode.access/v1", Mode: "unlisted", Authorities: []string{}, Rules: []AccessRule{}}, unlisted)
 
 	owner := func(i byte) gossipstate.ID {
 		id, err := replica.OwnerOf(testPeer(i))

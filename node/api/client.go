@@ -125,6 +125,11 @@ func (c *Client) Node(ctx context.Context) (NodeInfo, error) {
 	return get[NodeInfo](ctx, c, "/v1/node", nil)
 }
 
+// NodeWithSecret is like Node, but its addresses are those with which a peer can join. It needs the scope admin if they have a secret.
+func (c *Client) NodeWithSecret(ctx context.Context) (NodeInfo, error) {
+	return get[NodeInfo](ctx, c, "/v1/node", url.Values{"secret": {"true"}})
+}
+
 // Version returns the node's build and protocol versions.
 func (c *Client) Version(ctx context.Context) (Version, error) {
 	return get[Version](ctx, c, "/v1/version", nil)

@@ -95,6 +95,7 @@ func statusOfNode(st node.Status) Status {
 			UptimeSeconds: st.Uptime.Round(time.Millisecond).Seconds(),
 		},
 		Network: StatusNetwork{Name: i.Network, Profile: i.Profile, Authorities: list(i.Authorities, text), Protocol: protocol,
+			Mode: string(st.Mode()), OpenMembers: list(st.OpenMembers, text),
 			Trust: list(st.Trust, func(t node.Trust) Trust { return Trust(t) })},
 		Addrs:  nodeInfoOf(i).Addrs,
 		Joined: st.Joined,

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -88,11 +89,19 @@ func TestSmallNodeTakesOnlyWhatFitsOfALargeOwner(t *testing.T) {
 		return client
 	}
 	large, small, ctx := start(64), start(4), t.Context()
+	address, err := large.Node(ctx)
+	require.NoError(t, err)
+	_, err = small.Connect(ctx, address.Addrs[0]) // a plain import takes only the export of its own network
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		members, err := small.Members(ctx, MemberFilter{})
+		return err == nil && len(members) == 2
+	}, time.Minute, 10*time.Millisecond)
 	txn := Txn{Set: []TxnSet{NewTxnSet("app/color", []byte("teal"))}}
 	for i := range 100 {
 		txn.Set = append(txn.Set, NewTxnSet(fmt.Sprint("images/", i), make([]byte, wire.MaxValue)))
 	}
-	_, err := large.Transact(ctx, txn, TxnOptions{})
+	_, err = large.Transact(ctx, txn, TxnOptions{})
 	require.NoError(t, err)
 	var export, backup bytes.Buffer
 	require.NoError(t, large.Export(ctx, "", &export))

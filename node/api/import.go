@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // Results for a line of an import, in addition to those of replica.ImportResult.
@@ -88,10 +89,18 @@ func (r *ImportReport) counter(result string) *int {
 
 // takeAll passes every line of the export to the importer.
 func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer Importer) error {
-	err := r.eachLine(in, func(snapshot *replica.Snapshot) error {
-		result, err := importer.Add(ctx, snapshot)
-		return r.take(in.Line(), snapshot, result, err)
+	held := newHeldLines(importer, in.Options.MaxMemory, func(line int, s *replica.Snapshot) error {
+		result, err := importer.Add(ctx, s)
+		return r.take(line, s, result, err)
 	})
+	err := r.eachLine(in, func(s *replica.Snapshot) error { return held.add(ctx, in.Line(), s) })
+	if err == nil && len(held.lines) > 0 {
+		err = replica.ErrForeignExport
+	}
+	if errors.Is(err, replica.ErrForeignExport) {
+		return problem(node.CodeBadExport, err.Error()+"; nothing was imported",
+			"to copy its keys into this network, use 'p2pnode state import --adopt'; to join its network, use 'p2pnode run --bootstrap'")
+	}
 	if im, ok := importer.(interface{ Transient() replica.Transient }); ok && im.Transient().Keys > 0 {
 		t := im.Transient()
 		r.warn(fmt.Sprintf("keys that will not last, because their owners are not running: %d; they can be dropped from %s on (membership.forget_after)",

@@ -182,6 +182,12 @@ func (have rights) checkKey(key string) *Error {
 	return refusal
 }
 
+// mayHaveSecret reports whether the request of ctx may learn the network's secret, with which it could join and write any key.
+func mayHaveSecret(ctx context.Context) bool {
+	have := rightsOf(ctx)
+	return have.scope == scopeAdmin && !have.limited()
+}
+
 // checkKeys returns an error unless the request of ctx may use all the keys.
 func checkKeys(ctx context.Context, keys []string) error {
 	have := rightsOf(ctx)

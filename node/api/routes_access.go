@@ -19,11 +19,13 @@ import (
 // AccessList is the node's view of which peers may join the network and which may write restricted keys.
 type AccessList struct {
 	Schema      string       `json:"schema"` // p2pnode.access/v1
-	Open        bool         `json:"open"`   // any peer may join; the remaining fields are empty
+	Mode        string       `json:"mode" enum:"unlisted,private,open" doc:"who can join: any peer with the secret, those on the access list, or anyone"`
+	Open        bool         `json:"open"` // the mode is open
+	OpenMembers []string     `json:"open_members,omitempty" doc:"the running members through which anyone can join"`
 	Authorities []string     `json:"authorities"`
-	Held        bool         `json:"held"` // whether an authority's list has been received
-	Role        string       `json:"role"` // this node's role: authority, member, read-only, reader, or "" if it is not admitted
-	Rules       []AccessRule `json:"rules"`
+	Held        bool         `json:"held"`  // whether an authority's list has been received
+	Role        string       `json:"role"`  // this node's role: authority, member, read-only, reader, or "" if it is not admitted
+	Rules       []AccessRule `json:"rules"` // without authorities, only the members' grants
 
 	Invites []Invite      `json:"invites,omitempty"`
 	Refused []RefusedPeer `json:"refused,omitempty"` // by this node, the latest first
@@ -70,7 +72,7 @@ type AccessOutcome struct {
 	AccessChanged
 	Name string `json:"name,omitempty" doc:"of the peer, if it is known"`
 
-	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
+	Local       bool `json:"local,omitempty" doc:"the network has no authorities, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys that are removed"`
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that are adopted"`
 
@@ -95,7 +97,7 @@ func (s *Server) registerAccess(api huma.API) {
 			return &output[AccessList]{accessListOf(l)}, nil
 		})
 	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
-		"Change the access list on an authority; in an open network only forget works, and only on this node"), s.changeAccess)
+		"Change the access list on an authority; without authorities, any member can grant, and can forget for itself"), s.changeAccess)
 	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
 	huma.Register(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
 	s.registerInvites(api)
@@ -163,6 +165,11 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 
 // grant makes id an ordinary member or an authority.
 func (s *Server) grant(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
+	if needsNoList := len(s.node.Info().Authorities) == 0 && !c.Authority; needsNoList && s.full != nil {
+		var err error
+		out.Changed, err = s.full.Replica().Grant(ctx, id, c.DryRun)
+		return err
+	}
 	if out.WasReadOnly = s.isReadOnly(id); out.WasReadOnly {
 		impact, err := s.full.GrantImpact(ctx, id)
 		if err != nil {
@@ -301,8 +308,10 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	case errors.Is(err, errCannotCount):
 		return invalid("body.dry_run", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
-		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: any peer may join", s.node.Info().Network),
-			"start the first node with --private, or set network.authorities to use an access list")
+		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is not private, so it has no access list", s.node.Info().Network),
+			"to add a node, give it an address from 'p2pnode id --addrs'; to limit or remove members, restart one with --private, and invite the others")
+	case errors.Is(err, replica.ErrTooManyGrants):
+		return problem(node.CodeQuotaExceeded, err.Error(), "")
 	case errors.Is(err, replica.ErrNoAuthority):
 		var names []string
 		for _, a := range s.node.Info().Authorities {
@@ -348,10 +357,19 @@ func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 }
 
 func accessListOf(l replica.AccessList) AccessList {
+	mode := node.ModeOf(l.Authorities, l.OpenMembers)
 	return AccessList{
-		Schema: "p2pnode.access/v1", Open: len(l.Authorities) == 0, Authorities: list(l.Authorities, text), Held: l.Held,
-		Role: string(l.Role), Rules: list(l.Rules, accessRuleOf),
+		Schema: "p2pnode.access/v1", Mode: string(mode), Open: mode == node.ModeOpen, OpenMembers: list(l.OpenMembers, text),
+		Authorities: list(l.Authorities, text), Held: l.Held,
+		Role: string(l.Role), Rules: append(list(l.Rules, accessRuleOf), list(l.Grants, grantRuleOf)...),
 		Invites: list(l.Invites, inviteOf), Refused: list(l.RefusedPeers, refusedPeerOf),
+	}
+}
+
+func grantRuleOf(g replica.Grant) AccessRule {
+	return AccessRule{
+		Kind: string(gossipstate.RuleTakesPart), Peer: text(g.Peer), Role: string(gossipstate.RoleMember), Writers: []string{},
+		By: text(g.By), Since: claimedTime(uint64(g.Written.UnixMilli())),
 	}
 }
 

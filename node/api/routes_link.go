@@ -7,20 +7,23 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 const linkPath = "/v1/link"
 
 // Link is the link with which any peer can subscribe to a topic.
 type Link struct {
-	Link  string `json:"link" doc:"holds no secret"`
+	Link  string `json:"link" doc:"without authorities it may hold the network's secret, but only for the scope admin"`
 	Topic string `json:"topic"`
 
 	Warning *Problem `json:"warning,omitempty" doc:"why the link will not work, or not for long"`
 }
 
 func (s *Server) registerLink(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, linkPath, "link", "Get the link to a published topic, or to any topic of an open network"),
+	huma.Register(api, operation(api, http.MethodGet, linkPath, "link", "Get the link to a published topic, or to any topic of a network without authorities"),
 		func(ctx context.Context, in *struct{ TopicParam }) (*output[Link], error) {
 			link, err := s.link(ctx, in.Topic)
 			return &output[Link]{link}, err
@@ -40,5 +43,22 @@ func (s *Server) link(ctx context.Context, topic string) (Link, error) {
 	if err != nil {
 		return Link{}, s.fail(err, "")
 	}
-	return Link{Link: link.String(), Topic: link.Topic, Warning: (*Problem)(warning)}, nil
+	out := Link{Link: link.String(), Topic: link.Topic, Warning: (*Problem)(warning)}
+	if !mayHaveSecret(ctx) {
+		out = out.WithoutSecret()
+	}
+	return out, nil
+}
+
+// WithoutSecret returns l without the network's secret. If it had one, the result has a warning instead.
+func (l Link) WithoutSecret() Link {
+	link, err := invite.ParseLink(l.Link)
+	if err == nil && len(link.Secrets) == 0 {
+		return l
+	}
+	link.Secrets = nil
+	l.Link, l.Warning = link.String(), new(Problem(feature.Warn("link-unusable",
+		"this link lacks the network's secret, so each subscriber needs 'p2pnode access grant'",
+		"for the whole link, run 'p2pnode link' on the node's machine, or with a token that has the scope admin")))
+	return l
 }

@@ -58,9 +58,7 @@ type stopInput struct {
 func (s *Server) registerNode(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/status", "status", "Get a summary of the node's status"), s.status)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/node", "node", "Get the node's identity and addresses"),
-		func(context.Context, *struct{}) (*output[NodeInfo], error) {
-			return &output[NodeInfo]{nodeInfoOf(s.node.Info())}, nil
-		})
+		s.nodeInfo)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/version", "version", "Get the build and protocol versions"),
 		func(context.Context, *struct{}) (*output[Version], error) {
 			return &output[Version]{versionOf(s.node.Info())}, nil
@@ -80,6 +78,24 @@ func (s *Server) registerNode(api huma.API) {
 		s.cfg.Stop()
 		return &output[Health]{Health{Status: node.CheckOK, Checks: []Check{}}}, nil
 	})
+}
+
+type nodeInput struct {
+	Secret bool `query:"secret" doc:"end each address with the network's secret, if a peer needs that to join; this needs the scope admin"`
+}
+
+func (s *Server) nodeInfo(ctx context.Context, in *nodeInput) (*output[NodeInfo], error) {
+	info := nodeInfoOf(s.node.Info())
+	if !in.Secret || s.full == nil {
+		return &output[NodeInfo]{info}, nil
+	}
+	withSecret := list(info.Addrs, s.full.WithSecret)
+	if !mayHaveSecret(ctx) && !slices.Equal(withSecret, info.Addrs) {
+		return nil, problem(node.CodeTokenScope, "the addresses hold the network's secret, which needs a token with the scope admin",
+			"'p2pnode status' shows the plain addresses")
+	}
+	info.Addrs = withSecret
+	return &output[NodeInfo]{info}, nil
 }
 
 func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], error) {

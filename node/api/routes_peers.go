@@ -75,7 +75,11 @@ func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], 
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.connected(ctx, info)
+	connect := s.node.Connect
+	if s.full != nil && len(info.Addrs) > 0 { // the user has given an address, and not a member
+		connect = func(ctx context.Context, info peer.AddrInfo) error { return s.full.ConnectAt(ctx, in.Body.Addr, info) }
+	}
+	p, err := s.connected(ctx, info, connect)
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +87,13 @@ func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], 
 }
 
 // connected connects to a peer and returns a description of the connection.
-func (s *Server) connected(ctx context.Context, info peer.AddrInfo) (Peer, error) {
+func (s *Server) connected(ctx context.Context, info peer.AddrInfo, connect func(context.Context, peer.AddrInfo) error) (Peer, error) {
 	if info.ID == s.node.Info().ID {
 		return Peer{}, itself()
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if err := s.node.Connect(ctx, info); err != nil {
+	if err := connect(ctx, info); err != nil {
 		return Peer{}, s.fail(err, "")
 	}
 	for _, p := range s.node.Peers() {
@@ -98,7 +102,15 @@ func (s *Server) connected(ctx context.Context, info peer.AddrInfo) (Peer, error
 		}
 	}
 	return Peer{}, problem(node.CodePeerUnreachable, fmt.Sprintf("%s closed the connection immediately", info.ID),
-		"it may be at its connection limit, or its access list may not admit this node")
+		"it may be at its connection limit, or may not admit this node")
+}
+
+// dial connects for a diagnostic, which admits no peer.
+func (s *Server) dial(ctx context.Context, info peer.AddrInfo) error {
+	if s.full == nil {
+		return s.node.Connect(ctx, info)
+	}
+	return s.full.Dial(ctx, info)
 }
 
 func itself() *Error {
@@ -157,7 +169,7 @@ func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), e
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.connected(ctx, info)
+	p, err := s.connected(ctx, info, s.dial)
 	if err != nil {
 		return nil, err
 	}

@@ -142,8 +142,10 @@ type Trust struct {
 type StatusNetwork struct {
 	Name        string   `json:"name"`
 	Profile     string   `json:"profile"`
-	Authorities []string `json:"authorities"` // from this node's configuration; empty in an open network
-	Trust       []Trust  `json:"trust"`       // from the live members' configurations, most common first; empty in an open network
+	Mode        string   `json:"mode" enum:"unlisted,private,open" doc:"who can join: any peer with the secret, those on the access list, or anyone"`
+	OpenMembers []string `json:"open_members,omitempty" doc:"the running members through which anyone can join"`
+	Authorities []string `json:"authorities"` // from this node's configuration; empty unless the network is private
+	Trust       []Trust  `json:"trust"`       // from the live members' configurations, most common first; empty likewise
 	Protocol    Protocol `json:"protocol"`
 }
 

@@ -117,7 +117,7 @@ func Check(all []Config, topics []string, trusted bool) (faults []Fault) {
 			require(s == wildcard || isNode(s), "from", strconv.Quote(s), `must be "*" or a node's peer id: 12D3KooW followed by 44 characters`)
 		}
 		require(kind != onMember || trusted || len(c.From) > 0, "from", "[]",
-			`in an open network a member handler must list the members that it is for, or "*" for anybody who joins`)
+			`without authorities, a member handler must list the members that it is for, or "*" for anybody who joins`)
 		require(c.Timeout == 0 || minTimeout <= c.Timeout && c.Timeout <= maxTimeout, "timeout", c.Timeout.String(), "must be from 100ms to 24h")
 		if kind == onQuery || kind == onMember {
 			require(c.Topic == "", "topic", strconv.Quote(c.Topic), "applies only to broadcast and state handlers: remove it")

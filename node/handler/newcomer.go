@@ -48,7 +48,9 @@ func (h *handler) newcomer(ctx context.Context, topic *replica.Topic, j *journal
 
 // awaitCatchUp returns true once the node has had time to receive the whole topic, and false if ctx ends first.
 func (n *newcomer) awaitCatchUp(ctx context.Context, j *journal) bool {
-	if n.replica.AwaitSync(ctx) != nil {
+	select {
+	case <-n.replica.FirstSync():
+	case <-ctx.Done():
 		return false
 	}
 	if n.created.IsZero() {

@@ -72,6 +72,7 @@ func (c *cluster) start(sim *quicnet.Network, i int, cfg Config) *member {
 	ps, err := pubsub.NewGossipSub(ctx, h)
 	require.NoError(t, err)
 	rc := replica.DefaultConfig("test")
+	rc.Open = true
 	rc.FirstSync = 0
 	rc.Description = replica.Description{Name: fmt.Sprint("n", i), Tags: map[string]string{"test": "yes", "half": []string{"even", "odd"}[i%2]}}
 	r, err := replica.New(h, ps, rc)

@@ -264,6 +264,8 @@ func (h *Holder) RefusedBy(by wire.ID, versions *[]wire.Want) {
 	serves := func(l *Link) bool { return l.admitsUs && l.Owner != by }
 	servesAsAuthority := func(l *Link) bool { return serves(l) && list.Authority(l.Owner) }
 	switch {
+	case list == nil:
+		h.setRefused(h.randomLink(serves) == nil)
 	case list.Empty() && list.Authority(h.Self): // it is waiting for its own list
 	case !list.Empty() && !list.Member(by):
 	case h.Reads():

@@ -92,7 +92,7 @@ func (h *Holder) SyncEnded(l *Link, s *Sync, ok, refused bool, now time.Time) (r
 	case refused && h.cfg.Follower:
 		h.setRefused(true)
 	case refused && h.access.list == nil: // a node with a list learns of a refusal in the access exchange
-		h.setRefused(!h.Syncs.Succeeded())
+		h.RefusedBy(l.Owner, nil)
 	}
 	l.admitsUs = ok
 	if s != nil {

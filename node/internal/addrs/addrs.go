@@ -17,7 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 )
 
 // ProtocolPrefix starts every protocol id of p2pnode. The network's name follows it.
@@ -40,7 +40,7 @@ func IsNode(h host.Host, p peer.ID, network string) bool {
 // PeersExceptReaders returns the connected peers on which a node may rely.
 func PeersExceptReaders(h host.Host) []peer.ID {
 	return slices.DeleteFunc(h.Network().Peers(), func(p peer.ID) bool {
-		return h.ConnManager().IsProtected(p, replica.ReaderTag)
+		return h.ConnManager().IsProtected(p, gate.ReaderTag)
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 // longStanding is the age from which a member is not new, however old the others are. Guess.
@@ -25,7 +24,6 @@ type candidate struct {
 	id       peer.ID
 	age      time.Duration // since it joined
 	public   bool          // it has a public address
-	open     bool          // it accepts unknown peers from the Internet
 	self     bool
 	forwards bool // it is known to forward the requests of joiners
 }
@@ -38,14 +36,7 @@ func (s *Service) contacts(
 	if err != nil {
 		return nil, err
 	}
-	localOnly, err := s.LocalOnly(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var ephemeral map[peer.ID]gossipstate.Rule
-	if s.Gate != nil {
-		ephemeral = ephemeralMembers(s.Gate.List())
-	}
+	ephemeral := ephemeralMembers(s.Gate.List())
 	var all []candidate
 	for _, m := range members {
 		isEphemeral := ephemeral[m.ID].Ephemeral
@@ -55,7 +46,7 @@ func (s *Service) contacts(
 		case isEphemeral && !m.Self: // this node may be the only holder of a topic
 			continue
 		}
-		c := candidate{id: m.ID, self: m.Self, public: slices.ContainsFunc(addrs[m.ID], isPublic), open: !localOnly[m.ID]}
+		c := candidate{id: m.ID, self: m.Self, public: slices.ContainsFunc(addrs[m.ID], isPublic)}
 		if at, known := joined[m.ID]; known && !isEphemeral {
 			c.age = max(0, time.Since(at)+m.Clock) // at is by the member's clock
 		}
@@ -70,7 +61,7 @@ func (s *Service) contacts(
 	return best, nil
 }
 
-// rank sorts the candidates, the best first. Among those that accept anyone, long-standing members come before new ones, which may
+// rank sorts the candidates, the best first. Long-standing members come before new ones, which may
 // only be visiting. A member is new if it is less than half as old as the oldest.
 func rank(all []candidate) {
 	var threshold time.Duration
@@ -79,7 +70,6 @@ func rank(all []candidate) {
 	}
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(
-			trueFirst(a.open, b.open),
 			trueFirst(a.age >= threshold, b.age >= threshold),
 			trueFirst(a.public, b.public),
 			trueFirst(a.self, b.self),
@@ -117,20 +107,6 @@ func (s *Service) joinTimes(ctx context.Context) (map[peer.ID]time.Time, error) 
 		}
 	}
 	return joined, err
-}
-
-// LocalOnly returns the members that accept no unknown peer from the Internet.
-func (s *Service) LocalOnly(ctx context.Context) (map[peer.ID]bool, error) {
-	members, err := s.Replica.Topic(gossipstate.Members)
-	if err != nil {
-		return nil, err
-	}
-	values, err := members.List(ctx, replica.ListOptions{Prefix: description.AcceptsKey})
-	localOnly := map[peer.ID]bool{}
-	for _, v := range values {
-		localOnly[v.Owner] = true
-	}
-	return localOnly, err
 }
 
 // contactOf returns a member with the addresses that are worth naming.

@@ -113,9 +113,6 @@ func (n *Network) ResolveFormer(dir string, st *store.Store, self peer.ID) *Netw
 	return &former
 }
 
-// StoredMembers returns the other members in the store, as it was opened.
-func (n *Network) StoredMembers() []peer.ID { return n.facts.others }
-
 // HasKeys reports whether the store holds more than the descriptions of members.
 func (n *Network) HasKeys() bool { return n.facts.hasKeys }
 

@@ -3,7 +3,6 @@ package admission
 // This file finds the reasons why a link will not work.
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,30 +13,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/boundary"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 // LinkCheck is what a node knows about the readers and the members of a link.
 type LinkCheck struct {
 	Members     []replica.Member
-	LocalOnly   map[peer.ID]bool // the members that accept no unknown peer from the Internet
-	Remote      bool             // readers run on other machines
-	Internet    bool             // readers run in other networks
-	NoneAllowed bool             // this node is configured to serve no readers
+	Remote      bool // readers run on other machines
+	Internet    bool // readers run in other networks
+	NoneAllowed bool // this node is configured to serve no readers
 }
 
 // Problem returns the most serious reason why link will not work, or nil.
 func (c LinkCheck) Problem(link invite.Link) *feature.Problem {
 	var usable []multiaddr.Multiaddr
-	var acceptsAnyone bool
 	var obstacle, fix string // of the first address that has one
 	for _, member := range link.Peers {
 		for _, addr := range member.Addrs {
 			why, hint := c.obstacle(member.ID, addr, len(link.Authorities) > 0)
 			if why == "" {
 				usable = append(usable, addr)
-				acceptsAnyone = acceptsAnyone || c.acceptsAnyone(member.ID, addr)
 			} else if obstacle == "" {
 				obstacle, fix = why, hint
 			}
@@ -46,10 +41,6 @@ func (c LinkCheck) Problem(link invite.Link) *feature.Problem {
 	if len(usable) == 0 {
 		return new(feature.Warn("link-unusable", "readers cannot use any address in the link: "+obstacle,
 			fix+"; then print a new link"))
-	}
-	if !acceptsAnyone {
-		return new(feature.Warn("link-unusable", "only peers in the local network can use the link, because its members refuse unknown ones "+
-			"from the Internet", boundary.Cures))
 	}
 	forBrowsers := multiaddr.FilterAddrs(usable, addrs.ForBrowsers)
 	lasts := func(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) != "webtransport" }
@@ -75,11 +66,6 @@ func (c LinkCheck) obstacle(member peer.ID, addr multiaddr.Multiaddr, private bo
 			"give a member its public address with --announce-add, or a relay"
 	}
 	return "", ""
-}
-
-// acceptsAnyone reports whether an unknown peer on the Internet is served at an address of a member. A relay decides for it.
-func (c LinkCheck) acceptsAnyone(member peer.ID, addr multiaddr.Multiaddr) bool {
-	return !c.LocalOnly[cmp.Or(addrs.RelayOf(addr), member)]
 }
 
 // member returns the zero value if id is not a member.

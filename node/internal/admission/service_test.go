@@ -159,16 +159,3 @@ func TestAnEphemeralMemberThatHasLeftIsRetiredSoonEvenIfItIsForgottenFirst(t *te
 		require.Equal(t, []peer.ID{leaver.ID}, due)
 	})
 }
-
-func TestMemberWithoutAuthorityIsReported(t *testing.T) {
-	var s Service
-	s.Authorities = []string{newPeer().String()}
-	r := feature.Report{Members: []replica.Member{
-		{ID: newPeer(), Name: "guarded", Status: "alive", Agent: "p2pnode/0.2", Tags: map[string]string{"trusts": "12345678"}},
-		{ID: newPeer(), Name: "exposed", Status: "alive", Agent: "p2pnode/0.2"},
-	}}
-	s.reportUnguarded(&r)
-	require.Len(t, r.Problems, 1)
-	require.Contains(t, r.Problems[0].Detail, "exposed")
-	require.NotContains(t, r.Problems[0].Detail, "guarded")
-}

@@ -27,17 +27,15 @@ const (
 	RelayTag = "relay"  // marks nodes that run a relay; set by network.relay_service
 	TrustTag = "trusts" // the id suffixes of the node's configured authorities
 
-	AddrsKey   = "node.addrs"   // the owner's signed peer record
-	IPKey      = "node.ip"      // the address that it has chosen
-	AcceptsKey = "node.accepts" // present if it refuses unknown peers at public addresses
-	TagsKey    = "node.tags"
-	TopicsKey  = "node.topics"
+	AddrsKey  = "node.addrs" // the owner's signed peer record
+	IPKey     = "node.ip"    // the address that it has chosen
+	TagsKey   = "node.tags"
+	TopicsKey = "node.topics"
 )
 
 // Self is this node's description. Call Load, create the replica from its result, and set Replica. It is then safe for concurrent use.
 type Self struct {
 	Name, Agent string
-	LocalOnly   bool
 	Reserved    map[string]string // the reserved tags that never change
 	Dir         string            // the data directory, or ""
 	Log         *slog.Logger
@@ -88,7 +86,7 @@ type selfState struct {
 func (d *Self) description(s *selfState) replica.Description {
 	return replica.Description{
 		Name: d.Name, Agent: d.Agent, Tags: d.withReservedTags(s.tags, s.works),
-		Addrs: s.addrs, IP: s.ip, Coordinate: s.coordinate, LocalOnly: d.LocalOnly,
+		Addrs: s.addrs, IP: s.ip, Coordinate: s.coordinate,
 	}
 }
 

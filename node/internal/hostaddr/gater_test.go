@@ -40,12 +40,3 @@ func TestGaterPermitsWhatABootstrapNameResolvesTo(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, g.InterceptAddrDial("", addr))
 }
-
-func TestOnlyOwnAddressesAndIPv6NeighboursAreLocal(t *testing.T) {
-	v := view{locals: []local{
-		{netip.MustParsePrefix("11.0.0.5/24"), "eth0"}, {netip.MustParsePrefix("2a01:1:2:3::5/128"), "eth0"},
-	}}
-	for ip, want := range map[string]bool{"11.0.0.5": true, "11.0.0.6": false, "2a01:1:2:3::9": true, "2a01:1:2:4::9": false} {
-		require.Equal(t, want, v.isLocal(netip.MustParseAddr(ip)), ip)
-	}
-}

@@ -63,18 +63,6 @@ func (m *Machine) view() view {
 	return view{m.locals, SourceFor}
 }
 
-// IsLocal reports whether ip is an address of this machine, or an IPv6 address on one of its links. A home or an office has global
-// IPv6 addresses, whereas the public IPv4 addresses on a server's link are those of other customers.
-func (m *Machine) IsLocal(ip netip.Addr) bool { return m.view().isLocal(ip) }
-
-// linkBits6 is the prefix length of an IPv6 link. An interface may name a shorter prefix, or a longer one after DHCPv6.
-const linkBits6 = 64
-
-func (v view) isLocal(ip netip.Addr) bool {
-	isOnLink := func(l local) bool { return netip.PrefixFrom(l.Addr(), linkBits6).Contains(ip) }
-	return v.owns(ip) || ip.Is6() && slices.ContainsFunc(v.locals, isOnLink)
-}
-
 // refresh keeps the previous addresses if it fails. It reads the interfaces only after a change, because that takes
 // one request to the kernel for each container.
 func (m *Machine) refresh() {

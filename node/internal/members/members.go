@@ -20,7 +20,7 @@ import (
 type Monitor struct {
 	Host         host.Host
 	Replica      *replica.Replica
-	Gate         *replica.Gate // nil in an open network
+	Gate         *replica.Gate
 	MaxClockSkew time.Duration // at which it warns
 	Untrusted    bool          // anyone can become a member
 	phis         phiHistory

@@ -34,7 +34,7 @@ const (
 // Subscribers is a pubsub.RawTracer that also feeds a MeshTracer. Pubsub must call Inspect for each RPC, and add Score to each score.
 type Subscribers struct {
 	*MeshTracer
-	Gate          *replica.Gate // may be nil
+	Gate          *replica.Gate
 	host          host.Host
 	router        *pubsub.GossipSubRouter
 	valid         func(topic string) bool

@@ -40,7 +40,7 @@ func ContactProblem(c replica.Contact) feature.Problem {
 		hint = "this reader keeps dialling the members that it knows; if all of them have moved, start it with a new link"
 	case len(c.Missing) > 0:
 		hint = "start or reconnect those members; if they are gone for good, run 'p2pnode access retire' " +
-			"or, in an open network, 'p2pnode access forget' for each"
+			"or, without authorities, 'p2pnode access forget' for each"
 	}
 	return feature.Warn(string(c.State), c.String(), hint)
 }

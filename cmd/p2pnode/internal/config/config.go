@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,6 +51,10 @@ const (
 	InvitePrefix = "p2pinv1_"
 	InviteHint   = "to join with an invite, run 'p2pnode run --invite @FILE', or set P2PNODE_INVITE"
 )
+
+// SecretPattern matches an invite, a token of the API, the secret in an address, and a link, which may hold that secret too. Its
+// group is the prefix.
+var SecretPattern = regexp.MustCompile(`(?i)(p2pinv1_|p2papi_|p2psec1_|p2plink1_)[\w-]{8,}`)
 
 // IsInvite reports whether arg contains an invite.
 func IsInvite(arg string) bool { return strings.Contains(strings.ToLower(arg), InvitePrefix) }

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // Shown lists cfg. Its reloadable settings come from loaded, and the others from started.
@@ -66,10 +68,25 @@ func (s Setting) Shown(v reflect.Value) string {
 	if s.Key == "check_headers" && v.Len() > 0 {
 		return `"(hidden)"`
 	}
-	if s.Key == inviteKey && v.String() != "" && !strings.HasPrefix(v.String(), "@") {
+	if v.Kind() == reflect.String && s.isSecret(v.String()) {
 		return `"(hidden)"`
 	}
+	if slices.Contains(peerLists, s.Key) {
+		return SecretPattern.ReplaceAllString(TOMLValue(v), "$1…")
+	}
 	return TOMLValue(v)
+}
+
+// isSecret reports whether the whole text of the setting must be hidden.
+func (s Setting) isSecret(text string) bool {
+	if text == "" || strings.HasPrefix(text, "@") {
+		return false
+	}
+	if s.Key == "network.link" {
+		link, err := input.Link(text)
+		return err != nil || len(link.Secrets) > 0
+	}
+	return s.Key == inviteKey || s.Key == "network.secret"
 }
 
 // Overridden reports whether the environment or a flag overrides the file's value of key.

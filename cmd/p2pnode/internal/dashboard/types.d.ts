@@ -18,7 +18,7 @@ interface Link { id: string, path: string, mesh: string[] | null }
 interface Peer extends Link { name: string, addr: string, transport: string, rtt_seconds: number | null }
 interface Status {
   node: { id: string, name: string, version: string, uptime_seconds: number }
-  network: { name: string, profile: string, authorities: string[] | null }
+  network: { name: string, profile: string, mode: string, authorities: string[] | null }
   state: { topic: string }
   topics: { topic: string, keys: number, bytes: number }[]
   addrs: string[] | null
@@ -50,7 +50,7 @@ interface Netcheck {
 }
 interface Topic { topic: string, holders?: { id: string, status: string }[] | null }
 interface AccessRule { kind: string, peer: string, role: string, prefix: string, writers: string[] | null, by: string, since: string | null, name?: string, topic?: string }
-interface AccessList { open: boolean, held: boolean, role: string, rules: AccessRule[] | null }
+interface AccessList { mode: string, open_members?: string[], held: boolean, role: string, rules: AccessRule[] | null }
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
   consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList, miners?: Miner[]

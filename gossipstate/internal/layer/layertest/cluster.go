@@ -23,6 +23,7 @@ import (
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
@@ -107,12 +108,19 @@ func (c *Cluster) Follow(n *Node) *Node {
 	c.t.Cleanup(func() { h.Close() })
 	ps, err := pubsub.NewGossipSub(ctx, h)
 	require.NoError(c.t, err)
-	follower, err := replica.Subscribe(h, ps, replica.DefaultConfig("test"))
+	follower, err := replica.Subscribe(h, ps, config())
 	require.NoError(c.t, err)
 	go follower.Run(ctx)
 	require.NoError(c.t, h.Connect(ctx, peer.AddrInfo{ID: n.ID, Addrs: n.Host().Addrs()}))
 	require.NoError(c.t, follower.AwaitSync(ctx))
 	return beside
+}
+
+// config returns the settings that all nodes of a cluster begin with.
+func config() replica.Config {
+	cfg := replica.DefaultConfig("test")
+	cfg.Secret = gate.Secret{}.Encode()
+	return cfg
 }
 
 // newHost returns a host at a new address.
@@ -126,7 +134,7 @@ func (n *Node) newHost() host.Host {
 func (n *Node) start() {
 	t, h := n.c.t, n.newHost()
 	var err error
-	cfg := replica.DefaultConfig("test")
+	cfg := config()
 	cfg.FirstSync = 0
 	cfg.Store, _, err = store.Open(filepath.Join(n.dir, "state.db"), time.Now())
 	require.NoError(t, err)

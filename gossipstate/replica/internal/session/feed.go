@@ -10,8 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -20,14 +20,8 @@ type Greeting struct {
 	Status string   `json:"status"`
 	Peers  []string `json:"peers,omitempty"`  // multiaddrs of other members, with /p2p/
 	Topics []string `json:"topics,omitempty"` // with StatusRefused: the published ones
-	Limit  string   `json:"limit,omitempty"`  // with StatusFull: LimitReaders or LimitSubnet, if a limit is the reason
+	Limit  string   `json:"limit,omitempty"`  // with StatusFull: the Name of a readers.Limit; without one, the member lacks the topic
 }
-
-// The values of Greeting.Limit. Without one, the member lacks the topic.
-const (
-	LimitReaders = "readers" // the member serves as many readers as it is configured to
-	LimitSubnet  = "subnet"  // it serves as many as it allows from the reader's subnet
-)
 
 // The values of Greeting.Status. The stream continues only after StatusReader.
 const (

@@ -173,6 +173,7 @@ func (n *Node[T]) Start() {
 	p.host = c.net.Host(p.ip, cmp.Or(n.BitsPerSecond, 1e9), libp2p.Identity(n.key))
 	var err error
 	cfg := replica.DefaultConfig("test")
+	cfg.Open = true
 	cfg.FirstSync, cfg.Description.Name = 0, n.Name
 	cfg.Store, _, err = store.Open(filepath.Join(n.Dir, "state.db"), time.Now())
 	require.NoError(t, err)

@@ -32,7 +32,7 @@ describe('the dashboard', { skip }, () => {
     }
     await shows(page, '#agreement', '3/3 agree')
     await shows(page, member('n2'), /127\.0\.0\.1:\d+.*main/s)
-    await shows(page, '#access', 'open network')
+    await shows(page, '#access', 'unlisted network: only peers with a printed address or a grant can join')
     await shows(page, '#reachability', '/ip4/127.0.0.1/')
     await page.locator('#graph .drawing .edge.mesh[d^=M]').waitFor({ state: 'attached' })
     assert.equal(page.url(), `${dashboard.origin}/ui/?node=n1`)

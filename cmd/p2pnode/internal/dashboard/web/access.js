@@ -23,11 +23,19 @@ function effectOf(rule) {
   return rule.kind === 'forget' ? 'forgotten' : kindOf(rule)
 }
 
+/** @param {AccessList} list */
+const roleOf = (list) => `this node: ${list.role || 'not admitted'}${list.held ? '' : '; no list has arrived from an authority'}`
+
+/** @param {AccessList} list */
+const whoCanJoin = (list) => list.open_members?.length
+  ? `anyone can join through ${list.open_members.map(nameOf).join(', ')}`
+  : 'only peers with a printed address or a grant can join'
+
 export function Access() {
   const { view } = state, list = view?.access
   const rules = (list?.rules ?? []).toSorted((a, b) => ORDER.indexOf(kindOf(a)) - ORDER.indexOf(kindOf(b)) || naturally(subjectOf(a), subjectOf(b)))
-  const note = list && (list.open ? 'open network' : `this node: ${list.role || 'not admitted'}${list.held ? '' : '; no list has arrived from an authority'}`)
-  const empty = !view ? 'Waiting for the node…' : list?.open ? 'Any peer that can reach a member may join, read and write.' : 'The list is not available.'
+  const note = list && (list.mode === 'private' ? roleOf(list) : `${list.mode} network: ${whoCanJoin(list)}`)
+  const empty = !view ? 'Waiting for the node…' : list && list.mode !== 'private' ? 'No peer has a grant.' : 'The list is not available.'
   return html`<${Panel} id="access" title="Access list" note=${note}>
     <${Table} label="Access list" head=${['Peer or keys', 'Rule', 'Set by*', 'Age*']} empty=${empty}>${rules.map((rule) => html`<tr>
       <th scope="row" class="clip" title=${rule.peer || rule.prefix}>${subjectOf(rule)}</th>

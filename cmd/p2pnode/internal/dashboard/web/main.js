@@ -51,7 +51,7 @@ function Header() {
       <a href="#simulator" aria-current=${simulating() && 'page'}>Simulator</a>
     </nav>`}
     <div class="facts">
-      ${status && html`<span><b>${status.network.name}</b> <span class="dim">${status.network.authorities?.length ? 'private' : 'open'}</span></span>`}
+      ${status && html`<span><b>${status.network.name}</b> <span class="dim">${status.network.mode}</span></span>`}
       ${network ? html`<label><span class="dim">seen from </span><${Picker} label="Seen from" value=${query.node}
           options=${(network.names.length > 0 ? network.names : [query.node]).map((name) => [name, name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
         : status && html`<b id="node-name">${status.node.name}</b>`}

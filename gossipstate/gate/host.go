@@ -1,12 +1,15 @@
 // This file holds the host that Gate.Guard returns.
 
-package replica
+package gate
 
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"runtime"
 	"slices"
 
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -31,14 +34,8 @@ func (g *Gate) Guard(h host.Host) host.Host {
 	return &guardedHost{h, g}
 }
 
-// attach gates the topics of a network. It reports whether the gate can keep them from non-members.
-func (g *Gate) attach(network string, ownsHost bool) bool {
-	g.networks.Store(network, true)
-	g.ownsHost.Store(ownsHost)
-	g.attached.Store(true)
-	g.stopped.Store(false)
-	return ownsHost || g.hasPubsub.Load()
-}
+// GuardsPubsub reports whether a pubsub was created on a host that Guard has returned.
+func (g *Gate) GuardsPubsub() bool { return g.hasPubsub.Load() }
 
 // isPubsub reports whether a pubsub has registered id on a guarded host.
 func (g *Gate) isPubsub(id protocol.ID) bool {
@@ -48,17 +45,23 @@ func (g *Gate) isPubsub(id protocol.ID) bool {
 
 // gatesByTopic reports whether one of ids is the protocol of a pubsub that the application uses too, or that p may read.
 func (g *Gate) gatesByTopic(p peer.ID, ids ...protocol.ID) bool {
-	return slices.ContainsFunc(ids, g.isPubsub) && (!g.ownsHost.Load() || g.mayBeReader(p))
+	a := g.attached.Load()
+	return !a.Open && slices.ContainsFunc(ids, g.isPubsub) && (!a.OwnsHost || g.mayBeReader(p))
 }
 
 // closedToReader reports whether this node is a reader, which neither uses nor serves the protocols of members.
 func (g *Gate) closedToReader(id protocol.ID) bool {
-	return g.reading.Load() != nil && !g.isPubsub(id)
+	return g.reading.Load() && !g.isPubsub(id)
 }
 
-// refuse resets s. If its peer is known not to be a member, or to have no gate, the error code says so.
-func (g *Gate) refuse(s network.Stream) {
-	if g.holdsList() && !g.Admits(s.Conn().RemotePeer()) || g.isUnguarded(s.Conn()) {
+// refuseStream resets s. If its peer is known not to be a member, or to have no gate, the error code says so.
+func (g *Gate) refuseStream(s network.Stream) {
+	c := s.Conn()
+	isStranger := (!g.Private() || g.HoldsList()) && !g.Admits(c.RemotePeer()) && !g.stopped.Load()
+	if isStranger && !g.Private() {
+		g.noteRefused(c)
+	}
+	if isStranger || g.isUnguarded(c) {
 		_ = s.ResetWithError(network.StreamGated)
 	} else {
 		_ = s.Reset()
@@ -69,7 +72,7 @@ func (g *Gate) refuse(s network.Stream) {
 func (g *Gate) resetStreams(c network.Conn) {
 	for _, s := range c.GetStreams() {
 		if _, guarded := g.protocols.Load(s.Protocol()); guarded {
-			g.refuse(s)
+			g.refuseStream(s)
 		}
 	}
 }
@@ -79,29 +82,60 @@ type guardedHost struct {
 	gate *Gate
 }
 
-// bare returns the host that Guard wrapped to make h, or h itself if it is not guarded.
-func bare(h host.Host) host.Host {
+// Name, Introduce and AddSecret implement bootstrap.GatedHost.
+func (h *guardedHost) Name(p peer.ID)              { h.gate.Name(p) }
+func (h *guardedHost) Introduce(p peer.ID)         { h.gate.Introduce(p) }
+func (h *guardedHost) AddSecret(text string) error { return h.gate.AddSecret(text) }
+
+// IsOutsider lets package discovery leave the non-members that stay connected out of its neighbours, and of the peers that it passes on.
+func (h *guardedHost) IsOutsider(p peer.ID) bool {
+	if h.gate.Private() {
+		return h.gate.mayBeReader(p)
+	}
+	return !h.gate.Admits(p) && h.Network().Connectedness(p) != network.NotConnected
+}
+
+// FanOut tells the gate of h, if it has one, that the pubsub on h reaches all connections of a peer.
+func FanOut(h host.Host) {
+	if guarded, ok := h.(*guardedHost); ok {
+		guarded.gate.fansOut.Store(true)
+	}
+}
+
+// Within returns the result of wrap for the bare host of h, behind the guards of h.
+func Within(h host.Host, wrap func(host.Host) host.Host) host.Host {
+	if guarded, ok := h.(*guardedHost); ok {
+		return guarded.gate.Guard(Within(guarded.Host, wrap))
+	}
+	return wrap(h)
+}
+
+// Bare returns the host that Guard wrapped to make h, or h itself if it is not guarded.
+func Bare(h host.Host) host.Host {
 	if guarded, is := h.(*guardedHost); is {
-		return bare(guarded.Host)
+		return Bare(guarded.Host)
 	}
 	return h
 }
 
-// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout. A stream with
+// awaitAdmission waits for p to be admitted, for as long as it is connected and at most streamTimeout. A stream with
 // the protocols ids waits only until it can be gated by topic: a reader may connect before this node has begun to serve it.
 func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID, ids ...protocol.ID) error {
 	if h.gate.Admits(p) || h.gate.gatesByTopic(p, ids...) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	err := h.gate.await(ctx, p, func() bool {
+	admitted := h.gate.admitsInTime(ctx, p, func() bool {
 		return h.Network().Connectedness(p) == network.NotConnected || h.gate.gatesByTopic(p, ids...)
 	})
-	if h.gate.gatesByTopic(p, ids...) {
+	switch {
+	case admitted, h.gate.gatesByTopic(p, ids...):
 		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
 	}
-	return err
+	return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
 }
 
 func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
@@ -130,7 +164,7 @@ func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...pro
 	byTopic, err := h.gate.judge(ctx, s, s.Protocol())
 	switch {
 	case err != nil:
-		h.gate.refuse(s)
+		h.gate.refuseStream(s)
 		return nil, err
 	case byTopic:
 		return h.gate.topics.Outbound(s), nil
@@ -174,28 +208,44 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 		g.hasPubsub.Store(true)
 	}
 	guarded := func(s network.Stream) {
+		if !g.gatesByTopic(s.Conn().RemotePeer(), id) {
+			g.noteAttempt(s.Conn())
+		}
 		_ = h.awaitAdmission(context.Background(), s.Conn().RemotePeer(), id) // judge checks the outcome
 		switch byTopic, err := g.judge(context.Background(), s, id); {
 		case byTopic:
 			g.topics.Inbound(handler)(s)
 		case err != nil, g.closedToReader(id):
-			g.refuse(s)
+			g.refuseStream(s)
 		default:
 			handler(s)
 		}
 	}
-	isNodeRelay := func() bool { return id == proto.ProtoIDv2Hop && g.ownsHost.Load() }
+	isNodeRelay := func() bool { return id == proto.ProtoIDv2Hop && g.attached.Load().OwnsHost }
 	return func(s network.Stream) {
-		switch r := g.server(); {
-		case r == nil:
+		switch a := g.attached.Load(); {
+		case !g.Serving():
 			guarded(s)
-		case !r.readers.AllowStream(s.Conn()):
-			r.counters.one(CountReaders, "stream_refused")
+		case !a.Readers.AllowStream(s.Conn()):
+			a.Replica.CountReaders("stream_refused")
 			_ = s.Reset()
 		case isNodeRelay() && !g.Admits(s.Conn().RemotePeer()):
-			r.relayForReader(s, handler, guarded)
+			g.relayForReader(s, handler, guarded)
 		default:
 			guarded(s)
+		}
+	}
+}
+
+// calledByNewPubSub reports whether pubsub.NewPubSub is among the callers. That function registers the stream handlers of
+// every router, whatever their protocol IDs are, and however the application has wrapped the host.
+func calledByNewPubSub() bool {
+	constructor := runtime.FuncForPC(reflect.ValueOf(pubsub.NewPubSub).Pointer()).Name()
+	counters := make([]uintptr, 64) // far more than any chain of host wrappers needs
+	frames := runtime.CallersFrames(counters[:runtime.Callers(0, counters)])
+	for {
+		if f, more := frames.Next(); f.Function == constructor || !more {
+			return f.Function == constructor
 		}
 	}
 }

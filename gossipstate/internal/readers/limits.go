@@ -5,8 +5,6 @@ package readers
 import (
 	"fmt"
 	"time"
-
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 )
 
 // reachedFor is how long a limit is reported after it has refused a reader. Guess.
@@ -14,19 +12,19 @@ const reachedFor = 10 * time.Minute
 
 // Limit is a reason to refuse a reader.
 type Limit struct {
-	Name         string // for session.Greeting.Limit; "" if the reader is not told
+	Name         string // for the greeting on the feed stream; "" if the reader is not told
 	Detail, Hint string // for the operator; "" if the reader itself is at fault
 }
 
 // The limits.
 var (
 	LimitReaders = &Limit{
-		Name:   session.LimitReaders,
+		Name:   "readers",
 		Detail: "the limit network.max_readers is reached",
 		Hint:   "raise network.max_readers, or serve the topic from more members",
 	}
 	LimitSubnet = &Limit{
-		Name:   session.LimitSubnet,
+		Name:   "subnet",
 		Detail: fmt.Sprintf("the limit of %d readers from one subnet or through one relay is reached", maxPerSubnet),
 		Hint:   "serve the topic from more members, or let the programs of that site read from one local node",
 	}

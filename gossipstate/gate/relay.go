@@ -1,33 +1,33 @@
 // This file lets readers use the relay service of a node, so that they reach the members behind NATs.
 
-package replica
+package gate
 
 import (
 	"github.com/libp2p/go-libp2p/core/network"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 )
 
 // relayForReader handles a hop stream of a non-member. A request for a connection to a member makes the peer a reader,
 // whichever topics this node holds, and goes to relay. Any other request goes to guarded, which serves only members.
-func (r *Replica) relayForReader(s network.Stream, relay, guarded network.StreamHandler) {
+func (g *Gate) relayForReader(s network.Stream, relay, guarded network.StreamHandler) {
 	hop, err := readers.ReadHop(s)
 	if err != nil {
 		_ = s.Reset()
 		return
 	}
-	if !r.gate.Admits(hop.Target) {
+	if !g.Admits(hop.Target) {
 		guarded(hop)
 		return
 	}
-	if r.addReader(s.Conn(), true) != nil {
+	if g.AddReader(s.Conn(), true) != nil {
 		hop.Refuse()
-		r.gate.updateExchange(s.Conn(), func(v *exchangeState) { v.referred = true })
+		g.Refer(s.Conn(), true)
 		return
 	}
-	circuit, refusal := r.readers.AddCircuit(hop)
+	circuit, refusal := g.attached.Load().Readers.AddCircuit(hop)
 	if refusal != nil {
-		r.noteRefusedReader(s.Conn(), refusal)
+		g.noteRefusedReader(s.Conn(), refusal)
 		hop.Refuse()
 		return
 	}

@@ -1,0 +1,146 @@
+// This file gathers the evidence on the peers of a network without authorities.
+//
+// Invariant: evidence is kept only for peers that are connected, or were until a moment ago. It is gathered again on each new
+// connection, so a peer's admission never depends on what this process happens to remember.
+
+package gate
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/event"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/ownerid"
+)
+
+// evidenceLasts is how long evidence is kept for a peer that is not connected. It covers the dial that follows Introduce.
+const evidenceLasts = 30 * time.Second
+
+// peerRecord is the evidence on one peer, and when it was last added to.
+type peerRecord struct {
+	Evidence
+	sought bool // see isSought
+	noted  time.Time
+}
+
+// evidence returns what decides whether p is a member. The caller must hold mu.
+func (g *Gate) evidence(p peer.ID) Evidence {
+	if g.Private() {
+		owner, err := ownerid.Of(p)
+		return Evidence{Private: true, Listed: err == nil && g.list.Member(owner)}
+	}
+	e := g.peers[p].Evidence
+	e.Open, e.Named = g.attached.Load().Open, g.named[p]
+	return e
+}
+
+// note adds to the evidence on p. If that admits p, it wakes the streams that wait for it, and announces it.
+func (g *Gate) note(p peer.ID, add func(*Evidence)) {
+	g.noteRecord(p, func(r *peerRecord) { add(&r.Evidence) })
+}
+
+func (g *Gate) noteRecord(p peer.ID, add func(*peerRecord)) {
+	g.change(p, func() {
+		record := g.peers[p]
+		add(&record)
+		record.noted = time.Now()
+		g.peers[p] = record
+	})
+}
+
+// change runs f under mu, and handles the admission of p that may result.
+func (g *Gate) change(p peer.ID, f func()) {
+	a := g.attached.Load()
+	if g.Private() || a.Open {
+		return
+	}
+	g.mu.Lock()
+	before := Decide(g.evidence(p))
+	f()
+	admitted := before != Member && Decide(g.evidence(p)) == Member
+	if admitted {
+		g.forgetRefusal(p)
+		g.broadcast()
+	}
+	g.mu.Unlock()
+	if admitted && a.Host != nil && a.isConnected(p) {
+		g.topics.RefreshPeer(p)
+		g.spawn(func(context.Context) { announce(a, p) })
+	}
+}
+
+// announce tells the users of the host that p has been admitted. For them, the network's protocols have just become usable with it.
+func announce(a *attachment, p peer.ID) {
+	if updates, err := a.Host.EventBus().Emitter(new(event.EvtPeerProtocolsUpdated)); err == nil { // it fails only for a bad type
+		_ = updates.Emit(event.EvtPeerProtocolsUpdated{Peer: p})
+		_ = updates.Close()
+	}
+}
+
+// Name admits a peer whose ID the user has given as that of a node to join.
+func (g *Gate) Name(p peer.ID) { g.change(p, func() { g.named[p] = true }) }
+
+// Introduce admits a peer that has answered at an address which the user has given without a peer ID. An address can pass to
+// another machine, so it counts only while this node has neither joined a network nor been given a secret.
+func (g *Gate) Introduce(p peer.ID) {
+	counts := !g.joined.Load() && len(g.secrets.toProve()) == 0
+	g.noteRecord(p, func(r *peerRecord) { r.sought, r.Introduced = true, r.Introduced || counts })
+}
+
+// isSought reports whether Introduce was called for p, even if that has not admitted it.
+func (g *Gate) isSought(p peer.ID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.peers[p].sought
+}
+
+// NoteJoined records that this node holds the state of another member.
+func (g *Gate) NoteJoined() { g.joined.Store(true) }
+
+// NoteMember admits p, which the replicated state shows to be a member, if it is connected.
+func (g *Gate) NoteMember(p peer.ID) {
+	if g.isUndecided(p) {
+		g.note(p, func(e *Evidence) { e.Member = true })
+	}
+}
+
+// NoteGrant admits p, which a member has granted, if it is connected.
+func (g *Gate) NoteGrant(p peer.ID) {
+	g.change(p, func() { g.forgetRefusal(p) })
+	if g.attached.Load().isConnected(p) {
+		g.note(p, func(e *Evidence) { e.Granted = true })
+	}
+}
+
+// isUndecided reports whether p is connected, and not yet known to be a member.
+func (g *Gate) isUndecided(p peer.ID) bool {
+	g.mu.Lock()
+	known := g.peers[p].Member
+	g.mu.Unlock()
+	return !known && g.attached.Load().isConnected(p)
+}
+
+// noteLoopback admits the peer on a new connection if it is local.
+func (g *Gate) noteLoopback(c network.Conn) {
+	if g.IsLocal(c.RemoteMultiaddr()) {
+		g.note(c.RemotePeer(), func(e *Evidence) { e.Loopback = true })
+	}
+}
+
+// IsLocal reports whether addr is on loopback without a relay, and the host has no socket that another machine can reach.
+func (g *Gate) IsLocal(addr multiaddr.Multiaddr) bool {
+	isCircuit := func(c multiaddr.Component) bool { return c.Code() == multiaddr.P_CIRCUIT }
+	isExposed := func(listener multiaddr.Multiaddr) bool {
+		return !isCircuit(listener[0]) && !manet.IsIPLoopback(listener)
+	}
+	if slices.ContainsFunc(addr, isCircuit) || !manet.IsIPLoopback(addr) {
+		return false
+	}
+	return !slices.ContainsFunc(g.attached.Load().Host.Network().ListenAddresses(), isExposed)
+}

@@ -1,0 +1,153 @@
+// This file holds what the topic members tells the gate of a network without authorities: its members, its grants, and through
+// which members anyone can join.
+
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// grantPrefix, followed by a peer ID, is the key on members by which its owner admits that peer.
+const grantPrefix = "grant/"
+
+// maxGrants bounds the grants of one member, which share its quota on members with its description. Guess.
+const maxGrants = 256
+
+// ErrTooManyGrants means that this node has made as many grants as it can in a network without authorities.
+var ErrTooManyGrants = fmt.Errorf("this node has made %d grants; make further ones on another member, or give the peer the secret", maxGrants)
+
+// Grant is the admission of one peer to a network without authorities.
+type Grant struct {
+	Peer, By peer.ID
+	Written  time.Time // by the clock of By
+}
+
+// Grant lets p join through any member without the secret, for as long as this node stays a member. p may have any type of key.
+// A dry run changes nothing. In a private network, use EditAccess instead. Errors: ErrTooManyGrants, and those of a write.
+func (r *Replica) Grant(ctx context.Context, p peer.ID, dryRun bool) (changed bool, err error) {
+	if r.gate.Private() {
+		return false, errors.New("a private network takes grants only from an authority's access list")
+	}
+	if err := r.awaitReady(ctx); err != nil {
+		return false, err
+	}
+	stopped := r.do(ctx, func(t *loop) {
+		members, key := t.view.Members(), grantPrefix+p.String()
+		switch {
+		case members.State.GetOwned(r.self, key).Live():
+		case len(members.State.ListOwned(r.self, grantPrefix)) >= maxGrants:
+			err = ErrTooManyGrants
+		case dryRun:
+			changed = true
+		default:
+			_, err = t.holder.Commit(members, []gossipstate.Mutation{{Key: key, Value: []byte("member")}}, time.Now())
+			changed = err == nil
+		}
+	})
+	return changed, errors.Join(stopped, err)
+}
+
+// grants returns the grants of all members whose keys begin with prefix.
+func (t *loop) grants(prefix string) (all []Grant) {
+	for rec := range t.view.Members().State.Scan(prefix, "") {
+		if p, ok := grantee(rec.Entry.Key); ok && rec.Live() {
+			all = append(all, Grant{Peer: p, By: PeerOf(rec.Owner), Written: time.UnixMilli(int64(rec.Entry.Written))})
+		}
+	}
+	return all
+}
+
+// grantee returns the peer that a key on members admits.
+func grantee(key string) (p peer.ID, ok bool) {
+	text, ok := strings.CutPrefix(key, grantPrefix)
+	if !ok {
+		return "", false
+	}
+	p, err := peer.Decode(text)
+	return p, err == nil
+}
+
+// isOrWasMember includes the owners that this node has forgotten. One that has last run as release 0.8 has no secret to prove.
+func (t *loop) isOrWasMember(owner gossipstate.ID) bool {
+	_, forgotten := t.view.Life.Quarantine().Get(owner)
+	return forgotten || t.view.IsMember(owner)
+}
+
+// lookUp gives the gate what the state says about p.
+func (t *loop) lookUp(p peer.ID) {
+	if owner, err := OwnerOf(p); err == nil && t.isOrWasMember(owner) {
+		t.r.gate.NoteMember(p)
+		return
+	}
+	if slices.ContainsFunc(t.grants(grantPrefix+p.String()), func(g Grant) bool { return g.Peer == p }) {
+		t.r.gate.NoteGrant(p)
+	}
+}
+
+// noteStoredMembers tells the gate whether an earlier process has joined a network.
+func (t *loop) noteStoredMembers() {
+	isOther := func(m wire.Item) bool { return m.Owner != t.r.self }
+	if slices.ContainsFunc(t.view.Members().State.Items(), isOther) || t.view.Life.Quarantine().Len() > 0 {
+		t.r.gate.NoteJoined()
+	}
+}
+
+// noteMemberEvents admits the peers that have connected before their description or grant arrived, and dials a granted one that was refused.
+func (t *loop) noteMemberEvents(events []gossipstate.Event) {
+	r := t.r
+	if r.gate.Private() || r.cfg.Open {
+		return
+	}
+	var granted []peer.ID
+	for _, e := range events {
+		if !e.New.Live() {
+			continue
+		}
+		if e.New.Owner != r.self {
+			r.gate.NoteJoined()
+			r.gate.NoteMember(PeerOf(e.New.Owner))
+		}
+		if p, ok := grantee(e.Key); ok {
+			r.gate.NoteGrant(p)
+			granted = append(granted, p)
+		}
+	}
+	if t.tasks != nil && !r.follows {
+		r.dialNewMembers(t.tasks, granted)
+	}
+}
+
+// accepts returns the field of this node's description that says who can join through it.
+func (r *Replica) accepts() gossipstate.Mutation {
+	if r.gate.Private() || r.cfg.Open {
+		return gossipstate.Mutation{Key: holder.KeyAccepts}
+	}
+	return gossipstate.Mutation{Key: holder.KeyAccepts, Value: []byte("secret")}
+}
+
+// openMembers returns the running members of a network without authorities through which anyone can join.
+func (t *loop) openMembers() (open []peer.ID) {
+	if t.r.cfg.Open && !t.r.follows {
+		open = append(open, t.r.host.ID())
+	}
+	for _, m := range t.view.Members().State.Items() {
+		status := t.view.Live.Status(m.Owner)
+		runs := status == liveness.Alive || status == liveness.Suspect
+		if runs && m.Owner != t.r.self && t.view.Described(m.Owner, holder.KeyAccepts) == nil {
+			open = append(open, PeerOf(m.Owner))
+		}
+	}
+	return open
+}
