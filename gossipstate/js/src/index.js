@@ -12,6 +12,7 @@ import { WrongNetworkError } from './identify.js'
 import { InviteError, parseInvite, parseLink } from './invite.js'
 import { uint64 } from './protobuf.js'
 import { MemoryFullError, Replicator } from './replicator.js'
+import { cutSecret, proveSecrets } from './secret.js'
 import { peerIdOf, View } from './view.js'
 import { validName } from './wire.js'
 
@@ -35,10 +36,11 @@ import { validName } from './wire.js'
 
 /**
  * @typedef {object} Options
- * @property {string} [link] What `p2pnode link` prints. It sets the defaults of `network`, `topic`, `authorities` and `peers`.
+ * @property {string} [link] What `p2pnode link` prints. It sets the defaults of `network`, `topic`, `authorities` and `peers`,
+ *   and has the secret of an unlisted network.
  * @property {string} [network] The name of the network; default "main". A testnet's is "testnet-default".
  * @property {string} [topic] The topic to follow; default "main".
- * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails or is not current,
+ * @property {(string | Multiaddr)[]} [peers] Multiaddrs of nodes, or what `p2pnode id --addrs` prints. The client uses one until it fails or is not current,
  *   and then the next. Default: the peers that libp2p is connected to.
  * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
@@ -122,10 +124,10 @@ function ownerOf(id) {
   throw new TypeError(`authority ${JSON.stringify(id)} is not the peer ID of a node`)
 }
 
-/** @param {string | Multiaddr} address */
+/** @param {string} address */
 function addressOf(address) {
   try {
-    return multiaddr(address.toString())
+    return multiaddr(address)
   } catch (cause) {
     throw new TypeError(`peer ${JSON.stringify(address)} is not a multiaddr such as /ip4/127.0.0.1/tcp/4748/ws/p2p/PEER-ID`, { cause })
   }
@@ -201,8 +203,9 @@ export class Follower {
     const givesUp = firstSyncLimit(peers.length, timeout)
     this.#contact = new Contact((state) => queueMicrotask(() => onContact?.(state)))
     this.#view = new View(topic, authorities.map(ownerOf), maxMemory)
+    const addresses = peers.map((peer) => cutSecret(peer.toString()))
     const replicator = new Replicator(libp2p, this.#view, {
-      network, topic, interval, invite, peers: peers.map(addressOf),
+      network, topic, interval, invite, peers: addresses.map(({ plain }) => addressOf(plain)),
       byLink: Boolean(link),
       contact: this.#contact,
       onProgress: () => { progressAt = performance.now() },
@@ -225,6 +228,7 @@ export class Follower {
         }
       },
     })
+    proveSecrets(libp2p, network, [...link?.secrets ?? [], ...addresses.flatMap(({ secrets }) => secrets)], stop.signal)
     pubsub?.subscribe(gossipTopic)
     pubsub?.topicValidators.set(gossipTopic, (_, message) => replicator.rumor(message))
     /** @type {Promise<void>} Resolves after the first complete sync, and rejects if the follower gives up or is closed before it. */

@@ -6,6 +6,7 @@ import { ed25519 } from '@noble/curves/ed25519.js'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { Reader, viewOf, wellFormed } from './protobuf.js'
+import { SECRET_LENGTH } from './secret.js'
 import { peerIdOf } from './view.js'
 import { compareBytes, validName } from './wire.js'
 
@@ -17,9 +18,10 @@ import { compareBytes, validName } from './wire.js'
  * @property {number} expires Unix time in ms.
  * @property {string[]} authorities
  * @property {string[]} peers
+ * @property {Uint8Array[]} secrets Of a network without authorities; only in a link.
  */
 
-const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6, TOPIC = 10
+const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6, TOPIC = 10, SECRET = 11
 const ADMITTED = 1, UNKNOWN = 2, EXPIRED = 3, SPENT = 4, REVOKED = 5, FAILED = 6
 const TIMEOUT = 15_000
 const INVITE_PREFIX = 'p2pinv1_', LINK_PREFIX = 'p2plink1_'
@@ -128,7 +130,7 @@ function endsWord(text, count) {
 /** @param {Uint8Array} body */
 function decode(body) {
   /** @type {Invite} */
-  const invite = { seed: new Uint8Array(), topic: '', network: '', expires: 0, authorities: [], peers: [] }
+  const invite = { seed: new Uint8Array(), topic: '', network: '', expires: 0, authorities: [], peers: [], secrets: [] }
   const idOf = (/** @type {Uint8Array} */ id) => peerIdOf(bytesToHex(id.subarray(-32)))
   let suffix = ''
   for (const reader = new Reader(body); reader.at < body.length;) {
@@ -137,6 +139,7 @@ function decode(body) {
     if (field === SEED) invite.seed = value
     else if (field === NETWORK) invite.network = new TextDecoder().decode(value)
     else if (field === TOPIC) invite.topic = new TextDecoder().decode(value)
+    else if (field === SECRET && length === SECRET_LENGTH) invite.secrets.push(value)
     else if (field === EXPIRES) invite.expires = 1000 * Number(viewOf(value).getBigUint64(0, true))
     else if (field === AUTHORITY) invite.authorities.push(idOf(value))
     else if (field === PEER) suffix = length > 0 ? `/p2p/${idOf(value)}` : ''

@@ -367,7 +367,7 @@ export class Replicator {
   }
 
   /**
-   * Runs a feed stream, or a sync stream if the client is a member or the network is open. A former member also begins each
+   * Runs a feed stream, or a sync stream if the client is a member or the network has no authorities. A former member also begins each
    * connection with the feed stream, because only its greeting tells a refusal from a lost connection.
    *
    * @param {Connection} connection
@@ -443,7 +443,8 @@ export class Replicator {
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
     return connection.status === 'open' || cause instanceof NotServedError
       ? describe(cause)
-      : 'the connection was closed; from the Internet, a client needs an invite, a published topic or a node that runs with --open'
+      : "the connection was closed; the client needs the link that 'p2pnode link' prints, an invite, " +
+        `or 'p2pnode access grant ${this.#libp2p.peerId}'`
   }
 
   /**

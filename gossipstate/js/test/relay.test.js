@@ -7,12 +7,13 @@ import { circuitRelayTransport } from '@libp2p/circuit-relay-v2'
 import { webSockets } from '@libp2p/websockets'
 import { binary, cleanups, DEADLINE, environment, eventually, run, scratch, startLibp2p } from './helpers.js'
 import { follow } from '../src/index.js'
+import { parseLink } from '../src/invite.js'
 
 /** Profile local has no relays, so these settings keep a node of profile lan on loopback. */
 const ON_LOOPBACK = ['--profile', 'lan', '--listen', '/ip4/127.0.0.1/tcp/0']
 const NO_DISCOVERY = { P2PNODE_NETWORK_MDNS: 'false', P2PNODE_NETWORK_UPNP: 'false' }
 
-for (const kind of ['private', 'open']) {
+for (const kind of ['private', 'unlisted']) {
   test(`a link leads over WebSocket through the relay of a network that is ${kind}`, async (t) => {
     const defer = cleanups(t), dir = await scratch(defer), program = await binary(dir), env = environment(dir)
     const cli = async (name, ...args) =>
@@ -39,5 +40,17 @@ for (const kind of ['private', 'open']) {
     assert.equal(state.get('tea').text(), '3')
     await cli('member', 'state', 'set', 'tea', '4')
     await eventually(() => assert.equal(state.get('tea').text(), '4'))
+    if (isPrivate) return
+
+    // Loopback admits a client to the relay, but not to the member behind it.
+    const [, secret] = (await cli('member', 'id', '--addrs')).match(/\/(p2psec1_\S+)/)
+    const plain = parseLink(link).peers.find((address) => address.includes('/ws/'))
+    const client = () => startLibp2p(defer, { transports: [webSockets(), circuitRelayTransport()] })
+    const read = async (libp2p, address, timeout) => (await follow(libp2p, { topic: 'prices', peers: [address], timeout })).get('tea').text()
+    assert.equal(await read(await client(), `${plain}/${secret}`, DEADLINE), '4')
+    const stranger = await client()
+    await assert.rejects(read(stranger, plain, 0), new RegExp(`access grant ${stranger.peerId}`))
+    await cli('relay', 'access', 'grant', stranger.peerId.toString())
+    assert.equal(await read(stranger, plain, DEADLINE), '4')
   })
 }
