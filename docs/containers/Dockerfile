@@ -1,6 +1,8 @@
 # A p2pnode image: the static binary and a volume for its data. Build it from the root of the repository:
 #
 #	CGO_ENABLED=0 go build -o docs/containers ./cmd/p2pnode && docker build -t p2pnode docs/containers
+#
+# Only peers that have the network's secret or a grant can join, even if the port is published: see README.md.
 
 # This stage only makes an empty directory. Some builders create a WORKDIR only for a step that follows it.
 FROM scratch AS empty

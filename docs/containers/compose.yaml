@@ -20,7 +20,7 @@ services:
   node:
     image: p2pnode
     environment:
-      P2PNODE_INVITE: ${INVITE} # without an invite a new node exits, instead of starting an open network
+      P2PNODE_INVITE: ${INVITE} # without an invite a new node exits, instead of starting a network of its own
       P2PNODE_NETWORK_MDNS: "false"
       P2PNODE_NETWORK_UPNP: "false"
 volumes:
