@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 const (
@@ -40,7 +41,7 @@ type nameEntry struct {
 	name       string
 }
 
-func nameKey(name string) string { return namePrefix + strings.ToLower(name) }
+func nameKey(name string) string { return namePrefix + charset.Lower(name) }
 
 func validName(name string) bool {
 	return name != "" && len(name) <= maxNameLen && utf8.ValidString(name)
