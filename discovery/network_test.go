@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net"
+	"runtime/debug"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,7 +22,6 @@ import (
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/bubble"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
@@ -275,11 +276,17 @@ func TestNodesWaitForAPeerAndJoinWhenItComes(t *testing.T) {
 	})
 }
 
+// raced reports whether the race detector is enabled, which makes tests about ten times slower.
+func raced() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
 func TestNodesReconnectAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := 50
-		if bubble.Raced || testing.Short() {
+		if raced() || testing.Short() {
 			nodes = 8
 		}
 		c.start(nodes)

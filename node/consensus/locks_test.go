@@ -18,7 +18,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/grouptest"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 var leaderKills = flag.Int("leader-kills", 10, "leaders to kill in TestLeaseSurvivesLeaderKills")

@@ -23,7 +23,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 

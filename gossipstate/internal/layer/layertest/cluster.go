@@ -1,5 +1,5 @@
 // Package layertest only supports tests. It runs real replicas on a simulated network, for tests of layers in a
-// testing/synctest bubble. A test package that uses it must also import testnet/bubble.
+// testing/synctest bubble.
 package layertest
 
 import (

@@ -14,7 +14,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/grouptest"
-	_ "github.com/p2pnode/p2pnode/testnet/bubble"
 )
 
 // list is a state machine that appends each new command to a list.

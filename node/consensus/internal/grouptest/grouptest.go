@@ -1,5 +1,5 @@
 // Package grouptest only supports tests. It runs groups on real replicas and a simulated network, in a testing/synctest
-// bubble. A test package that uses it must also import testnet/bubble.
+// bubble.
 package grouptest
 
 import (
