@@ -198,7 +198,7 @@ func (a *Access) Role(owner ID) Role {
 	return a.granted[owner]
 }
 
-// isReadOnly reports whether owner has RoleReadOnly. a may be nil, as in an open network.
+// isReadOnly reports whether owner has RoleReadOnly. a may be nil, as in a non-private network.
 func (a *Access) ReadOnly(owner ID) bool { return a != nil && a.writers.isReadOnly(owner) }
 
 // Forgotten reports whether the state that owner signed in generation g has been forgotten.

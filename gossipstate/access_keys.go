@@ -83,7 +83,7 @@ func (a *Access) Unlist(owner ID) []Mutation {
 	return edit
 }
 
-// KeepOpenKeys makes the members of an open network count as retired in the private one that succeeds it, so that their
+// KeepOpenKeys makes the members of a non-private network count as retired in the private one that succeeds it, so that their
 // shared keys stay. Commit it with the first list.
 func (a *Access) KeepOpenKeys() Mutation { return a.put(compactKey, []byte(wasOpen)) }
 

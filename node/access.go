@@ -78,7 +78,7 @@ func trustTagValue(authorities []peer.ID) string {
 	return strings.Join(ends, trustSep)
 }
 
-// trust counts, for each authority, the live members that are configured with it. It returns nil in an open network.
+// trust counts, for each authority, the live members that are configured with it. It returns nil in a non-private network.
 func (n *Node) trust(members []replica.Member) []Trust {
 	if len(n.info.Authorities) == 0 {
 		return nil
@@ -210,5 +210,5 @@ func (n *Node) currentAccessProblems(ctx context.Context) []feature.Problem {
 	return r.Problems
 }
 
-// trusted reports whether the members can be presumed honest, which holds everywhere but in an open wan network.
+// trusted reports whether the members can be presumed honest, which holds everywhere but in an untrusted network.
 func (n *Node) trusted() bool { return n.cfg.Profile != ProfileWAN || n.gate.Private() }

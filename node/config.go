@@ -271,7 +271,7 @@ type MembershipConfig struct {
 
 	// ForgetAfter is how long the state of a dead or departed member is kept. The maximum is the length of the quarantine that
 	// follows. This node's own downtime does not count, and the state stays for as long as it has shared keys that no node has
-	// adopted, unless StateConfig.Keep is false in an open wan network.
+	// adopted, unless StateConfig.Keep is false in an untrusted network.
 	ForgetAfter time.Duration `toml:"forget_after" range:"1m to 720h" default:"24h" help:"time until a dead member's state is dropped"`
 
 	// MaxClockSkew is the wall-clock difference at which the node warns, and stops deleting keys and invites by its own
@@ -319,7 +319,7 @@ type StateConfig struct {
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
 	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used; the writer's signed copy then
-	// stays. If it is false in an open wan network, the node drops a member's keys when it forgets that member.
+	// stays. If it is false in an untrusted network, the node drops a member's keys when it forgets that member.
 	Keep bool `toml:"keep" default:"true" help:"adopt the shared keys of dead or departed members"`
 
 	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. The default is a guess: longer

@@ -25,7 +25,7 @@ type Info struct {
 	Addrs   []multiaddr.Multiaddr // the advertised addresses, without /p2p/
 	Started time.Time
 
-	Authorities []peer.ID // the nodes whose access lists define who may join; nil in an open network
+	Authorities []peer.ID // the nodes whose access lists define who may join; nil in a non-private network
 
 	MaxClockSkew time.Duration // the clock difference at which the node warns
 
@@ -62,7 +62,7 @@ type Status struct {
 	Members   MemberCount
 	// OpenMembers are the running members through which anyone can join.
 	OpenMembers []peer.ID
-	Trust       []Trust       // the authorities that live members are configured with, most common first; nil in an open network
+	Trust       []Trust       // the authorities that live members are configured with, most common first; nil in a non-private network
 	State       []TopicStatus // one per topic, starting with the topic members
 	Memory      Memory
 	Work        WorkStatus

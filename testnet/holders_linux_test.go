@@ -58,7 +58,7 @@ work = { enabled = true, submitters = [%[2]s] }`, strings.Join(ids[:voters], ","
 func TestLargeNetworkBehindNATsServesAllFeatures(t *testing.T) {
 	holders := []string{"n5", "n9", "n14", "n15"}
 	n := upBehindNATs(t, 2, 3, slices.Repeat([]lab.NAT{lab.Symmetric, lab.Cone}, 7), holders, "--relay-service")
-	n.useTopic("app", holders, false) // an open wan network has no estimates
+	n.useTopic("app", holders, false) // an untrusted network has no estimates
 	n.useTopic("main", n.names(), false)
 	n.useQueriesAndLocks("n15", "app", len(holders))
 }

@@ -35,7 +35,7 @@ const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 
 const (
 	hostileNodes  = 4
-	hostileBudget = 16 << 10 // KiB of state.max_memory in an open wan network
+	hostileBudget = 16 << 10 // KiB of state.max_memory in an untrusted network
 	hostileGrowth = 62 << 10 // KiB by which a node's private memory may grow while it is attacked
 	hostileLooks  = 60       // at the nodes during the attack, at most
 	// A node has recovered from an attack once it has at most hostileBack KiB more private memory than before, and may have hostileLeft
@@ -80,7 +80,7 @@ type besieged struct {
 	keys    absentKeys
 }
 
-// absentKeys is what an open wan network does with the shared keys of absent writers: the value of state.keep.
+// absentKeys is what an untrusted network does with the shared keys of absent writers: the value of state.keep.
 type absentKeys bool
 
 const (
@@ -90,7 +90,7 @@ const (
 	dropKeys absentKeys = false
 )
 
-// upOpenWAN starts an open wan network with a node on each host.
+// upOpenWAN starts an untrusted network with a node on each host.
 func upOpenWAN(t *testing.T, hosts *lab.Lab, keys absentKeys) labNet {
 	t.Helper()
 	flags := []string{"--profile", node.ProfileWAN}
@@ -121,7 +121,7 @@ func fromOutside(t *testing.T, keys absentKeys) besieged {
 	return b
 }
 
-// fromInside is an open wan network with all nodes but one behind a NAT. The attackers are behind the same NAT, where no limit for an
+// fromInside is an untrusted network with all nodes but one behind a NAT. The attackers are behind the same NAT, where no limit for an
 // address applies.
 func fromInside(t *testing.T) besieged {
 	t.Helper()

@@ -27,13 +27,17 @@ func configureHost(t *testing.T, hosts *lab.Lab, host int, script string, comman
 	require.NoError(t, err, "%s", out)
 }
 
-// startWithoutBootstrap starts a node of profile lan on each host.
+// startWithoutBootstrap starts a node of profile lan on each host. They share a secret, and meet by mDNS.
 func startWithoutBootstrap(t *testing.T, hosts *lab.Lab) testNet {
 	t.Helper()
 	require.NoError(t, hosts.AllowMulticast(0))
 	n := newFaultNet(t, hosts)
 	for i, pn := range n.plan.Nodes {
-		c, err := n.l.spawnBy(func(cmd *exec.Cmd) error { return hosts.Start(i, cmd) }, pn, nil, "--profile", node.ProfileLAN)
+		withSecret := func(cmd *exec.Cmd) error {
+			cmd.Env = append(cmd.Environ(), "P2PNODE_NETWORK_SECRET=the passphrase of this fleet")
+			return hosts.Start(i, cmd)
+		}
+		c, err := n.l.spawnBy(withSecret, pn, nil, "--profile", node.ProfileLAN)
 		require.NoError(t, err)
 		n.plan.Nodes[i].ID, err = c.ready(n.within(soon))
 		require.NoError(t, err)

@@ -356,7 +356,7 @@ func logTransitions(ctx context.Context, n *node.Node, log *slog.Logger) {
 }
 
 // showTransition prints a change of a member's status. It is rate-limited per new status, because anyone can create
-// members in an open network.
+// members in a non-private network.
 func (a *app) showTransition(t replica.Transition, lines *logging.Limiter) {
 	ok, leftOut := lines.Allow(t.To, t.At)
 	if leftOut > 0 {

@@ -52,7 +52,7 @@ func subscribe(ctx context.Context, link string) error {
 	return nil
 }
 
-// linkOf returns the link among the arguments, or makes one for the topic main of an open network.
+// linkOf returns the link among the arguments, or makes one for the topic main of a non-private network.
 func linkOf(args []string) (string, error) {
 	switch len(args) {
 	case 1:

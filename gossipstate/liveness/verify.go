@@ -1,4 +1,4 @@
-// This file holds the probe with which a node of an open network verifies the accusations of others.
+// This file holds the probe with which a node of an untrusted network verifies the accusations of others.
 //
 // A refutation travels only as far as the accusation has. Accusers that send their lists to one node alone, or whose
 // state other nodes have no memory for, are therefore never refuted. So a verdict needs evidence that this node has

@@ -31,7 +31,7 @@ func (t *loop) isOfNetwork(p peer.ID) bool {
 	return err == nil && t.view.IsMember(id)
 }
 
-// linkLateMembers begins to use the peers that were connected before they became known as members of an open network. With a
+// linkLateMembers begins to use the peers that were connected before they became known as members of a non-private network. With a
 // gate, a change of the access list does that.
 func (t *loop) linkLateMembers() {
 	if !t.r.selectsPeers() || t.r.gate.Private() {

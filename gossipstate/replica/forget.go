@@ -83,7 +83,7 @@ func (r *Replica) Forget(ctx context.Context, member peer.ID) (changed bool, err
 	return result.Changed, err
 }
 
-// ForgetMember drops the state of a member that is dead or has left. On an authority this applies to all nodes; in an open network it
+// ForgetMember drops the state of a member that is dead or has left. On an authority this applies to all nodes; in a non-private network it
 // applies only to this node. Keys that a keeper has adopted remain. The member returns when it restarts or is granted membership again.
 // Possible errors are ErrAlive, ErrNotFound for an unknown member, *CannotKeepError, the errors of a write, and those of EditAccess
 // except ErrOpenNetwork.

@@ -73,7 +73,7 @@ func (r *Replica) ReadOnly(p peer.ID) bool {
 	return err == nil && r.gate.List().ReadOnly(owner)
 }
 
-// Contributes reports whether the keys of p count for the layer that uses prefix. In an open network everyone's do. With authorities
+// Contributes reports whether the keys of p count for the layer that uses prefix. In a non-private network everyone's do. With authorities
 // those of every member do, unless there is a write rule for exactly that prefix: then only those of the writers that it names.
 // Those of a read-only member never count.
 func (r *Replica) Contributes(p peer.ID, prefix string) bool { return r.ContributesUnder(p, prefix) }

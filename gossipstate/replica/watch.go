@@ -177,7 +177,7 @@ func (tt *topicState) resumed(prefix string, since uint64) iter.Seq[Event] {
 	return slices.Values(events)
 }
 
-// notify delivers the events of one change to the topic's watchers and buffers them for Resume. access is nil in an open network.
+// notify delivers the events of one change to the topic's watchers and buffers them for Resume. access is nil in a non-private network.
 func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *gossipstate.Access) {
 	if cause != CauseForgotten && cause != CauseAccess {
 		tt.history.Take(events)

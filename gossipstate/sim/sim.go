@@ -29,7 +29,7 @@ type Sim struct {
 	byID  map[wire.ID]*node
 	edges []*edge
 
-	authority *node       // nil in an open network
+	authority *node       // nil in a non-private network
 	quota     wire.Limits // of each owner on Main
 	maxMemory int         // of each node
 	watcher   watcher     // may be nil

@@ -33,7 +33,7 @@ func (c *Client) RevokeInvite(ctx context.Context, id string) (RevokedInvite, er
 	return call[RevokedInvite](ctx, c, http.MethodDelete, invitesPath+"/"+url.PathEscape(id), nil)
 }
 
-// AccessLog returns the most recent changes of the access list. In an open network the error is an *Error with the code
+// AccessLog returns the most recent changes of the access list. In a non-private network the error is an *Error with the code
 // open-network.
 func (c *Client) AccessLog(ctx context.Context) (AccessLog, error) {
 	return get[AccessLog](ctx, c, accessLogPath, nil)

@@ -33,7 +33,7 @@ type Node interface {
 	Netcheck(ctx context.Context, about peer.ID) (node.Netcheck, error)
 	Metrics() []node.Metric
 	Members(ctx context.Context) ([]replica.Member, error)
-	// Access returns the access list. EditAccess and Forget change it. In an open network, Forget affects only this node.
+	// Access returns the access list. EditAccess and Forget change it. In a non-private network, Forget affects only this node.
 	Access(ctx context.Context) (replica.AccessList, error)
 	EditAccess(ctx context.Context, edit replica.AccessEdit) (changed bool, err error)
 	Forget(ctx context.Context, member peer.ID) (changed bool, err error)

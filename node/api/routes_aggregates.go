@@ -213,7 +213,7 @@ func (s *Server) failGauge(err error, name string) *Error {
 	case errors.Is(err, live.ErrNotAllowed):
 		return problem(node.CodeNotAllowed, err.Error(), "ask the authority: p2pnode access ls")
 	case errors.Is(err, live.ErrNoEstimates):
-		return problem(node.CodeNotAllowed, "estimated gauges are disabled in an open wan network, where anybody could falsify them",
+		return problem(node.CodeNotAllowed, "estimated gauges are disabled in an untrusted network, where anybody could falsify them",
 			"report an exact gauge, or set network.authorities")
 	case errors.Is(err, replica.ErrNotFound):
 		return problem(node.CodeNotFound, fmt.Sprintf("this node does not report the gauge %q", name), "delete a gauge on the node that set it")

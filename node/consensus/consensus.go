@@ -30,12 +30,12 @@ type Config struct {
 	// Voters lists up to MaxVoters peers that found the group; use 3 or 5. It must be the same on all of them, and founding needs them
 	// all. Afterwards the list only tells a node where to learn the present voters. Default none, which turns consensus off.
 	Voters []peer.ID
-	// Clients lists the peers that may take locks and append records in an open network, beside the voters. Only voters use it. Any peer
+	// Clients lists the peers that may take locks and append records in a non-private network, beside the voters. Only voters use it. Any peer
 	// may read. In a network with authorities every member is a client, unless a write rule for "~/.p2pnode/consensus" names some.
 	Clients []peer.ID
-	// AnyClient makes every peer of an open network a client.
+	// AnyClient makes every peer of a non-private network a client.
 	AnyClient bool
-	// TrustMembers lets a node of an open network learn the group from any member, if the peers in Voters do not lead to it. Otherwise it
+	// TrustMembers lets a node of a non-private network learn the group from any member, if the peers in Voters do not lead to it. Otherwise it
 	// learns the group only from voters that it knows and from clients.
 	TrustMembers bool
 	// Topic is the state topic on which the voters publish. It must be the same on all nodes. Default "", the replica's first topic.

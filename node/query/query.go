@@ -92,7 +92,7 @@ type Request struct {
 // asker's timeout. The text of an error or a panic is sent to the asker. A call that is still running 5 s after ctx has ended is
 // abandoned. While 32 such calls of a responder are running, its askers get the reason Busy.
 //
-// With authorities only members that are not read-only can ask. In an open network anybody can, so a responder that does something
+// With authorities only members that are not read-only can ask. In a non-private network anybody can, so a responder that does something
 // costly or sensitive should check Request.From and return ErrDenied.
 type Responder func(ctx context.Context, r Request) ([]byte, error)
 

@@ -38,7 +38,7 @@ type Member struct {
 	Heard      time.Time // its latest proof of life
 	Neighbour  bool      // it sends beats directly to this node
 	Refuses    bool      // its host refuses connections to its port, so it is down rather than out of reach
-	Unproven   bool      // it is a new identity in an open network, of which an attacker can make any number
+	Unproven   bool      // it is a new identity in an untrusted network, of which an attacker can make any number
 }
 
 func (m *Member) gone() bool { return m.Status == liveness.Dead || m.Status == liveness.Left }

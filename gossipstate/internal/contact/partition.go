@@ -12,7 +12,7 @@ import (
 
 // writeOffAfter is how long a member must be dead, while this node is current, before its silence stops counting.
 // Machines that fail one after another then never add up to a partition. Guess: longer than it takes to suspect the
-// whole other side of one. In an open network it also applies while the node has a neighbour.
+// whole other side of one. In an untrusted network it also applies while the node has a neighbour.
 const writeOffAfter = time.Minute
 
 // partition tracks the members whose silence would be a sign of a partition.

@@ -101,7 +101,7 @@ func (s *Sync) FlowEnded() { s.transfer.ended = true }
 
 // isSlowDownload reports whether s is a slow download that has precedence over later sessions.
 //
-// In an open network, a hostile peer could send slowly on purpose to keep the node from fetching elsewhere. There the
+// In an untrusted network, a hostile peer could send slowly on purpose to keep the node from fetching elsewhere. There the
 // precedence lasts only for a short time, and only if this node has opened the session or has just started.
 func (s *Sync) isSlowDownload(now time.Time) bool {
 	switch t := &s.transfer; {

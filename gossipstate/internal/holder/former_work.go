@@ -16,7 +16,7 @@ import (
 const (
 	// FormerWorkFor is how long the node must have been able to write before the keys go. A pool needs about 2 s.
 	FormerWorkFor = 30 * time.Second
-	// maxOpenFormerWork bounds the keys in an open network, in bytes: the quotas of four owners. Guess.
+	// maxOpenFormerWork bounds the keys in a non-private network, in bytes: the quotas of four owners. Guess.
 	maxOpenFormerWork = 4 << 20
 	// formerKeyBytes estimates the memory of one key, besides its name and value.
 	formerKeyBytes = 100

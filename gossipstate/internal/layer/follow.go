@@ -49,7 +49,7 @@ type cursor struct {
 	topic   *replica.Topic
 	prefix  string
 	keys    *replica.Tracker
-	access  *replica.Tracker // nil in an open network
+	access  *replica.Tracker // nil in a non-private network
 	changed map[peer.ID]bool // the owners to read again
 	known   map[peer.ID]bool // the owners that had values in their last batch
 }

@@ -28,7 +28,7 @@ export class Access {
   #lists
 
   /**
-   * @param {string[]} configured The authorities that the application trusts; none in an open network.
+   * @param {string[]} configured The authorities that the application trusts; none in a non-private network.
    * @param {(owner: string) => Iterable<Entry>} entriesOf An owner's entries on the topic members.
    */
   constructor(configured, entriesOf) {

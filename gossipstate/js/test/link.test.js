@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { parseLink } from '../src/invite.js'
 
-/** Returns a link to a topic of an open network with a long name. */
+/** Returns a link to a topic of a non-private network with a long name. */
 function linkTo(topic) {
   const field = (number, text) => Buffer.from([(number << 3) | 2, text.length, ...Buffer.from(text)])
   const body = Buffer.concat([field(2, 'n'.repeat(32)), field(10, topic)])

@@ -44,7 +44,7 @@ const (
 // Record is what a node remembers of its private network.
 type Record struct {
 	Name        string   `json:"network"`
-	Authorities []string `json:"authorities"`       // none in an open network
+	Authorities []string `json:"authorities"`       // none in a non-private network
 	Invite      string   `json:"invite,omitempty"`  // the ID of the latest invite that the node was started with
 	Joining     bool     `json:"joining,omitempty"` // no invite has admitted it yet, so another may replace the record
 	NodeName    string   `json:"name,omitempty"`    // the name that the invite gives this node

@@ -29,7 +29,7 @@ type Config struct {
 type Node struct {
 	Self   wire.ID
 	Table  *liveness.Table
-	Access func() *gossipstate.Access // returns nil in an open network
+	Access func() *gossipstate.Access // returns nil in a non-private network
 	Pins   func(topic string) (bytes int)
 
 	IsMember      func(owner wire.ID) bool

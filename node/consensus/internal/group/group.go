@@ -104,9 +104,9 @@ type View struct {
 // Config configures a Group.
 type Config struct {
 	Voters          []peer.ID     // none turns the group off
-	Clients         []peer.ID     // in an open network, the peers beside the voters that may change the state
-	AnyClient       bool          // in an open network, every peer may
-	TrustMembers    bool          // in an open network, any member may lead this node to the group
+	Clients         []peer.ID     // in a non-private network, the peers beside the voters that may change the state
+	AnyClient       bool          // in a non-private network, every peer may
+	TrustMembers    bool          // in a non-private network, any member may lead this node to the group
 	MaxLease        time.Duration // how long a client may rely on an answer; a new group calls Recover if it is within that of an earlier one
 	Topic           string
 	Dir             string
