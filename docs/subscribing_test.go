@@ -44,6 +44,36 @@ func follow(ctx context.Context, link string, cfg subscriber.Config, out io.Writ
 	return nil
 }
 
+func keepView(ctx context.Context, topic *replica.Reader, use func(view map[string]string)) error {
+	changes, err := topic.Track(ctx, "flags/")
+	if err != nil {
+		return err
+	}
+	view := map[string]string{}
+	for {
+		events, err := changes.Take(ctx)
+		if err != nil {
+			return err
+		}
+		for event := range events {
+			switch event.Kind {
+			case replica.Lagged: // all current keys follow
+				clear(view)
+			case replica.Put:
+				view[event.New.Key] = string(event.New.Value)
+			case replica.Deleted:
+				delete(view, event.New.Key)
+			}
+		}
+		use(view)
+		select {
+		case <-changes.Changed():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
 func readRumors(ctx context.Context, ps *pubsub.PubSub, network string, out io.Writer) error {
 	topic, err := ps.Join(replica.GossipTopic(network, "main"), pubsub.WithTopicMessageIdFn(replica.MessageID))
 	if err != nil {

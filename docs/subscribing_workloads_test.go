@@ -30,7 +30,7 @@ import (
 func TestSubscriberSnippetsAreTheTestedCode(t *testing.T) {
 	pages := read(t, "subscribing.md") + read(t, "internals/readers.md")
 	snippets := goSnippet.FindAllStringSubmatch(pages, -1)
-	require.Len(t, snippets, 3)
+	require.Len(t, snippets, 4)
 	requireSnippetsIn(t, read(t, "subscribing_test.go"), snippets)
 }
 
@@ -123,6 +123,35 @@ func TestSubscriberSnippetsReadEveryWorkload(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestViewNeverShowsHalfABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batches = 300
+		n := simulate(t)
+		h, ps := n.host(crypto.Secp256k1)
+		link := invite.Link{Network: "example", Topic: "main", Peers: []peer.AddrInfo{*host.InfoFromHost(n.hosts[1])}}.String()
+		topic, err := subscriber.Open(t.Context(), link, subscriber.Config{Host: h, PubSub: ps})
+		require.NoError(t, err)
+		t.Cleanup(func() { topic.Close() })
+		shown := make(chan map[string]string, 2*batches)
+		n.run(func(ctx context.Context) error {
+			return keepView(ctx, topic.Reader, func(view map[string]string) { shown <- maps.Clone(view) })
+		})
+		for i := range batches {
+			value := fmt.Appendf(nil, "%0*d", 1+i%2*40_000, i) // every other batch is too large for a rumor
+			_, err := n.topics[0].Write(t.Context(),
+				gossipstate.Mutation{Key: "flags/a", Value: value}, gossipstate.Mutation{Key: "flags/b", Value: value})
+			require.NoError(t, err)
+			time.Sleep(time.Duration(i%5) * 20 * time.Millisecond)
+		}
+		for view := range shown {
+			require.True(t, view["flags/a"] == view["flags/b"], "the view shows half a batch")
+			if strings.TrimLeft(view["flags/a"], "0") == fmt.Sprint(batches-1) {
+				break
+			}
+		}
+	})
 }
 
 // simulation is a network of two nodes in virtual time.

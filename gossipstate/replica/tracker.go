@@ -3,6 +3,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -11,33 +12,37 @@ import (
 
 // Tracker collects the changes under a prefix, for one goroutine that maintains an index of those keys.
 type Tracker struct {
-	topic   *Reader
-	prefix  string
-	feed    *feed[*Event]
-	started bool
+	topic    *Reader
+	prefix   string
+	feed     *feed[*Event]
+	exceeded <-chan struct{} // see loop.exceeded
+	started  bool
 }
 
-// Track returns a Tracker that collects changes until ctx ends. Errors: *UnknownTopicError, ErrStopped and that of ctx.
-func (t *Topic) Track(ctx context.Context, prefix string) (*Tracker, error) {
-	f := newFeed[*Event]()
-	if err := t.do(ctx, func(_ *loop, tt *topicState) { tt.feeds[f] = prefix }); err != nil {
+// Track returns a Tracker that collects changes until ctx ends. Errors: *UnknownTopicError, ErrMemoryFull in a follower, ErrStopped
+// and that of ctx.
+func (t *Reader) Track(ctx context.Context, prefix string) (*Tracker, error) {
+	k := &Tracker{topic: t, prefix: prefix, feed: newFeed[*Event]()}
+	f := k.feed
+	if err := t.do(ctx, func(l *loop, tt *topicState) { tt.feeds[f], k.exceeded = prefix, l.exceeded }); err != nil {
 		return nil, err
 	}
 	go func() {
+		defer t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
 		select {
 		case <-ctx.Done():
-			t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
 			return
+		case <-k.exceeded:
 		case <-t.handle.left:
 		case <-t.r.idle:
 		}
 		wait.Signal(f.wake)
 	}()
-	return &Tracker{topic: &t.Reader, prefix: prefix, feed: f}, nil
+	return k, nil
 }
 
-// Changed returns a channel that receives a value after a change. It also receives one when the replica stops or leaves the
-// topic, after which Take returns the error.
+// Changed returns a channel that receives a value after a change. It also receives one when the replica stops, leaves the
+// topic or is a follower without room, after which Take returns the error.
 func (k *Tracker) Changed() <-chan struct{} { return k.feed.wake }
 
 // Take returns the events of all commits since the last call, and never part of a commit. The first call returns Lagged
@@ -51,5 +56,8 @@ func (k *Tracker) Take(ctx context.Context) (events iter.Seq[Event], err error) 
 			events, k.started = tt.lagged(k.prefix, uint64(len(queued))+missed), true
 		}
 	})
-	return events, err
+	if err = cmp.Or(err, k.topic.r.checkExceeded(k.exceeded)); err != nil {
+		return nil, err
+	}
+	return k.topic.shown(events, k.prefix), nil
 }

@@ -84,8 +84,8 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 		}
 		var missed uint64
 		for err == nil {
-			for e := range events {
-				if !t.hides(e.New.Key, prefix) && !yield(e, nil) {
+			for e := range t.shown(events, prefix) {
+				if !yield(e, nil) {
 					return
 				}
 			}
@@ -121,6 +121,16 @@ func copiesOf(events []*Event) iter.Seq[Event] {
 				return
 			}
 		}
+	}
+}
+
+// shown leaves out the events of the keys that the handle hides.
+func (t *Reader) shown(events iter.Seq[Event], prefix string) iter.Seq[Event] {
+	if !t.userKeys {
+		return events
+	}
+	return func(yield func(Event) bool) {
+		events(func(e Event) bool { return t.hides(e.New.Key, prefix) || yield(e) })
 	}
 }
 
