@@ -168,7 +168,7 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 		r.Add(p.Check("feed"))
 	}
 	for _, limit := range list.ReaderLimits {
-		p := feature.Warn(codeReadersRefused, "readers were refused in the last 10 minutes: "+limit.Detail, limit.Hint)
+		p := feature.Warn(codeReadersRefused, "readers or subscribers were limited in the last 10 minutes: "+limit.Detail, limit.Hint)
 		r.AddProblems(p)
 		r.Add(p.Check("readers"))
 	}

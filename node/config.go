@@ -230,12 +230,13 @@ type NetworkConfig struct {
 	LowPeers int `toml:"low_peers" range:"1 to 10000" default:"16" help:"stop closing connections at this number"`
 
 	// MaxReaders is the number of non-members to which this node serves the published topics, in addition to MaxPeers. It
-	// sends further ones to other members. One public subnet (IPv4 /24, IPv6 /48) may have 32. The default is a guess.
-	MaxReaders int `toml:"max_readers" range:"0 to 10000" default:"512" help:"readers of published topics to serve at once"`
+	// sends further ones to other members. The node also serves this many admitted subscribers that are not nodes, and disconnects
+	// further ones; with 0 they count towards MaxPeers. One public subnet (IPv4 /24, IPv6 /48) may have 32. The default is a guess.
+	MaxReaders int `toml:"max_readers" range:"0 to 10000" default:"512" help:"readers and subscribers to serve at once"`
 
-	// ReaderRate is what all readers together get from this node each second, in MiB: half as rumors, and half in syncs. A
-	// message counts as at least 512 bytes. The default is a guess.
-	ReaderRate int `toml:"reader_rate" range:"1 to 1024" unit:"MiB" default:"8" help:"traffic per second for all readers"`
+	// ReaderRate is what all readers together get from this node each second, in MiB. Changes may use seven eighths of it, and
+	// beyond that they are dropped. Syncs get what the changes leave. The default is a guess.
+	ReaderRate int `toml:"reader_rate" range:"1 to 1024" unit:"MiB" default:"32" help:"traffic per second for all readers"`
 }
 
 // MembershipConfig is the section [membership], which tunes failure detection.

@@ -58,7 +58,7 @@ func (n *Node) ownMetrics(ctx context.Context, m *feature.Metrics) {
 	m.Gauge("p2pnode_build_info", "Always 1; the version is a label.", 1, "version", n.info.Version)
 	m.Gauge("p2pnode_start_time_seconds", "Start time of the process, in Unix seconds.", float64(n.info.Started.UnixMilli())/1000, "", "")
 	m.Gauge("p2pnode_peers", "Connected libp2p peers.", float64(len(n.host.Network().Peers())), "", "")
-	m.Gauge("p2pnode_readers", "Connected readers of published topics.", float64(n.gate.Readers()), "", "")
+	m.Gauge("p2pnode_readers", "Connected readers and subscribers.", float64(n.gate.Readers()), "", "")
 	m.Gauge("p2pnode_readers_limit", "The setting network.max_readers.", float64(n.cfg.Network.MaxReaders), "", "")
 	m.Gauge("p2pnode_ready", "1 once the node has published its own state.", feature.Bit(feature.Closed(n.ready)), "", "")
 	m.Counter("p2pnode_dialbacks_refused_total", "Dial-back requests refused by the rate limit.", n.dialback.Refused(), "reason", "busy")

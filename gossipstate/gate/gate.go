@@ -159,8 +159,8 @@ type Attachment struct {
 	KeepNonMember func(context.Context, network.Conn) bool
 	Log           *slog.Logger
 
-	Replica Replica       // nil for a host that only runs diagnostics, and holds no state
-	Readers *readers.Pool // nil likewise
+	Replica              Replica       // nil for a host that only runs diagnostics, and holds no state
+	Readers, Subscribers *readers.Pool // nil likewise
 }
 
 type attachment struct {
@@ -280,6 +280,9 @@ func (g *Gate) connClosed(network.Conn) {
 // Prune drops expired denials, and what is known of closed connections and their peers. Call it about once a second.
 func (g *Gate) Prune() {
 	a, now := g.attached.Load(), time.Now()
+	if a.holdsState {
+		a.freeClosedSubscribers()
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.conns, func(c network.Conn, _ connState) bool { return c.IsClosed() })

@@ -133,7 +133,7 @@ func (g *Gate) ServeLists(ctx context.Context, s network.Stream, answer func(con
 		announce(a, c.RemotePeer())
 	}
 	subscribes := func(slot *readers.Slot) bool { return slot.Conn == c && !slot.Syncs }
-	if len(a.Readers.Remove(subscribes)) > 0 && a.OwnsHost { // see addSubscriber
+	if len(a.Readers.Remove(subscribes)) > 0 && a.OwnsHost { // see addPlainReader
 		g.spawn(func(ctx context.Context) { g.settleByList(ctx, a, c) })
 	}
 	if !allowed || g.HoldsList() && !g.awaitGrant(ctx, c, 2*listGrace) {

@@ -38,12 +38,13 @@ func (g *Gate) IsReader(p peer.ID) bool {
 	return g.serves(p)
 }
 
-// Readers returns the number of connections on which this node serves readers.
+// Readers returns the number of connections on which this node serves readers and subscribers, beside its limit of peers.
 func (g *Gate) Readers() int {
-	if !g.Serving() {
+	a := g.attached.Load()
+	if !a.holdsState {
 		return 0
 	}
-	return g.attached.Load().Readers.Len()
+	return a.Readers.Len() + a.Subscribers.Len()
 }
 
 // serves reports whether p is a reader of this node.
@@ -95,7 +96,7 @@ func (g *Gate) AddReader(c network.Conn, syncs bool) *readers.Limit {
 	}
 	isNew, refusal := a.Readers.Add(c, syncs)
 	if refusal != nil {
-		g.noteRefusedReader(c, refusal)
+		g.noteRefusedReader(a.Readers, c, refusal)
 	}
 	if !isNew {
 		return refusal
@@ -107,10 +108,10 @@ func (g *Gate) AddReader(c network.Conn, syncs bool) *readers.Limit {
 }
 
 // noteRefusedReader counts and logs that a limit has refused the reader on c.
-func (g *Gate) noteRefusedReader(c network.Conn, limit *readers.Limit) {
+func (g *Gate) noteRefusedReader(pool *readers.Pool, c network.Conn, limit *readers.Limit) {
 	a := g.attached.Load()
 	a.Replica.CountReaders("full")
-	if a.Readers.NoteReached(limit) {
+	if pool.NoteReached(limit) {
 		a.logLimited("refused a reader", "addr", c.RemoteMultiaddr(), "reason", limit.Detail, "hint", limit.Hint)
 	}
 }
@@ -143,14 +144,14 @@ func (g *Gate) FreeSlots() {
 	}
 	for _, gone := range closed {
 		for _, c := range a.Host.Network().ConnsToPeer(gone.RemotePeer()) {
-			g.addSubscriber(c)
+			g.addPlainReader(c)
 		}
 	}
 }
 
-// addSubscriber makes a plain subscriber a reader. A peer that requests the access list must use the feed stream
+// addPlainReader makes a plain subscriber a reader. A peer that requests the access list must use the feed stream
 // instead, because it may be a member of which this node has not heard yet.
-func (g *Gate) addSubscriber(c network.Conn) {
+func (g *Gate) addPlainReader(c network.Conn) {
 	if !c.IsClosed() && g.conn(c).requests == 0 && !g.Admits(c.RemotePeer()) {
 		g.AddReader(c, false)
 	}

@@ -27,7 +27,7 @@ func (g *Gate) relayForReader(s network.Stream, relay, guarded network.StreamHan
 	}
 	circuit, refusal := g.attached.Load().Readers.AddCircuit(hop)
 	if refusal != nil {
-		g.noteRefusedReader(s.Conn(), refusal)
+		g.noteRefusedReader(g.attached.Load().Readers, s.Conn(), refusal)
 		hop.Refuse()
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 )
 
 // topicPolicy implements topicgate.Policy.
@@ -31,7 +32,7 @@ func (g topicPolicy) Reads(p peer.ID, topic string) bool { return g.serves(p) &&
 func (g topicPolicy) Subscribed(c network.Conn, topic string) {
 	g.noteAttempt(c)
 	if g.publishes(topic) {
-		g.addSubscriber(c)
+		g.addPlainReader(c)
 	}
 }
 
@@ -42,6 +43,7 @@ func (g topicPolicy) Forwards(rumor []byte) bool {
 	}
 	if !a.Readers.AllowRumor(len(rumor)) {
 		a.Replica.CountReaders("rumor_dropped")
+		a.Readers.NoteReached(readers.LimitRate)
 		return false
 	}
 	a.Replica.CountReaderBytes(len(rumor))

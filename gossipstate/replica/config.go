@@ -115,8 +115,8 @@ type Config struct {
 	// MaxReaders is how many non-members this node serves the published topics to at once; see gossipstate.Access.Publish.
 	// It sends further ones to other members. Default 512 (guess), range 0 to 10,000. A Follower serves none.
 	MaxReaders int
-	// ReaderRate is how many bytes per second all readers together get: half as rumors, and half in syncs. Default 8 MiB
-	// (guess), which 0 also selects; range 64 KiB to 1 GiB.
+	// ReaderRate is how many bytes per second all readers together get: rumors may use seven eighths, and syncs get the rest.
+	// Default 32 MiB (guess), which 0 also selects; range 64 KiB to 1 GiB.
 	ReaderRate int
 	// AwaitGrant keeps a node that has never been admitted from becoming a reader of its published topics. Set it while
 	// the node redeems an invite. Default false.
@@ -153,7 +153,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-const defaultReaderRate = 8 << 20
+const defaultReaderRate = 32 << 20
 
 // DefaultConfig returns the Config for network with the defaults documented on each field.
 func DefaultConfig(network string) Config {

@@ -420,6 +420,10 @@ func TestFeedStaysWithinItsRate(t *testing.T) {
 			reader.comesToShow("last", "1")
 		}
 		require.NotZero(t, m.count(CountReaders, "rumor_dropped"))
+		list, err := m.Access(t.Context())
+		require.NoError(t, err)
+		require.Len(t, list.ReaderLimits, 1)
+		require.Contains(t, list.ReaderLimits[0].Detail, "network.reader_rate")
 		require.LessOrEqual(t, float64(m.count(CountReaderBytes, "out")), 2*wire.MaxFrame+rate*time.Since(start).Seconds())
 	}, withConfig(func(cfg *Config) { cfg.ReaderRate = rate }))
 }

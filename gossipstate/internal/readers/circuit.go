@@ -97,7 +97,7 @@ func (c *circuit) Write(b []byte) (int, error) {
 // pace waits until the budget covers n bytes. The relay copies 2 KiB at a time, so the wait is short.
 func (c *circuit) pace(n int) {
 	if n > 0 && c.pool.Has(c.Conn().RemotePeer()) {
-		_ = c.pool.syncs.WaitN(context.Background(), n) // it fails only if n exceeds the burst
+		_ = c.pool.total.WaitN(context.Background(), n) // it fails only if n exceeds the burst
 	}
 }
 

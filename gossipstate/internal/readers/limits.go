@@ -10,7 +10,7 @@ import (
 // reachedFor is how long a limit is reported after it has refused a reader. Guess.
 const reachedFor = 10 * time.Minute
 
-// Limit is a reason to refuse a reader.
+// Limit is a reason to refuse a reader, or a rumor for it.
 type Limit struct {
 	Name         string // for the greeting on the feed stream; "" if the reader is not told
 	Detail, Hint string // for the operator; "" if the reader itself is at fault
@@ -32,6 +32,10 @@ var (
 		Detail: fmt.Sprintf("the limit of %d readers that this relay connects to one member is reached", maxCircuits),
 		Hint:   "run 'p2pnode topics join TOPIC' on this relay, or on another member with a public address",
 	}
+	LimitRate = &Limit{
+		Detail: "changes were dropped, because they exceed network.reader_rate; followers fetch them later, but plain subscribers do not",
+		Hint:   "raise network.reader_rate, or serve the topic from more members",
+	}
 	LimitStreams = &Limit{}
 )
 
@@ -51,7 +55,7 @@ func (p *Pool) NoteReached(l *Limit) (report bool) {
 func (p *Pool) Reached() (all []*Limit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range []*Limit{LimitReaders, LimitSubnet, LimitCircuits} {
+	for _, l := range []*Limit{LimitReaders, LimitSubnet, LimitCircuits, LimitRate} {
 		if at, ok := p.reachedAt[l]; ok && time.Since(at) < reachedFor {
 			all = append(all, l)
 		}

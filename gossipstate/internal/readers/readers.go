@@ -17,8 +17,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Tag protects readers in the connection manager, whose limits are meant for members.
-const Tag = "p2pnode/reader"
+// These tags protect peers in the connection manager, whose limits are meant for nodes.
+const (
+	Tag           = "p2pnode/reader"
+	subscriberTag = "p2pnode/subscriber"
+)
 
 // All are guesses.
 const (
@@ -26,16 +29,17 @@ const (
 	maxCircuits  = 32  // of readers through a relay to one member: half of the 64 that libp2p accepts from one relay
 	maxStreams   = 16  // of one reader
 	streamRate   = 20  // new streams per second of one reader
-	minCost      = 512 // bytes that any frame or rumor counts as, which bounds their number and so their CPU time
+	minCost      = 512 // bytes that any frame of a reader's stream counts as, which bounds their number and so their CPU time
 	workShare    = 10  // readers get one part in this many of the event loop's time
 )
 
 // Pool holds the slots of readers and their shared budgets. It is safe for concurrent use.
 type Pool struct {
 	max         int
+	tag         string
 	connections connmgr.ConnManager
 
-	rumors, syncs *rate.Limiter  // of bytes
+	rumors, total *rate.Limiter  // of bytes
 	work          chan time.Time // holds the time at which the next request may run, unless one is running
 
 	mu    sync.Mutex
@@ -55,19 +59,29 @@ type Slot struct {
 	streams *rate.Limiter
 }
 
-// New returns a pool for at most limit readers. Rumors and syncs each get half of bytesPerSecond.
+// New returns a pool for at most limit readers. Rumors may use seven eighths of bytesPerSecond, and syncs get what they leave.
 func New(limit, bytesPerSecond int, connections connmgr.ConnManager) *Pool {
-	half := func() *rate.Limiter {
-		return rate.NewLimiter(rate.Limit(bytesPerSecond/2), max(bytesPerSecond/2, wire.MaxFrame))
+	limiter := func(perSecond int) *rate.Limiter {
+		return rate.NewLimiter(rate.Limit(perSecond), max(perSecond, wire.MaxFrame))
 	}
 	p := &Pool{
-		max: limit, connections: connections, rumors: half(), syncs: half(),
+		max: limit, tag: Tag, connections: connections, rumors: limiter(bytesPerSecond / 8 * 7), total: limiter(bytesPerSecond),
 		work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
 		circuits: map[*circuit]struct{}{}, reachedAt: map[*Limit]time.Time{},
 	}
 	p.work <- time.Time{}
 	return p
 }
+
+// NewForSubscribers returns a pool for at most limit admitted peers that only listen. It has slots, but no budgets.
+func NewForSubscribers(limit int, connections connmgr.ConnManager) *Pool {
+	p := New(limit, 0, connections)
+	p.tag = subscriberTag
+	return p
+}
+
+// Max returns the number of slots.
+func (p *Pool) Max() int { return p.max }
 
 // subnetOf returns the subnet of a public address, and otherwise the zero value.
 func subnetOf(c network.Conn) netip.Prefix {
@@ -102,7 +116,7 @@ func (p *Pool) Add(c network.Conn, syncs bool) (isNew bool, refusal *Limit) {
 		return false, refusal
 	}
 	p.slots[id], p.taken = append(p.slots[id], slot), p.taken+1
-	p.connections.Protect(id, Tag)
+	p.connections.Protect(id, p.tag)
 	return true, nil
 }
 
@@ -139,7 +153,7 @@ func (p *Pool) Remove(match func(*Slot) bool) (removed []network.Conn) {
 		})
 		if len(p.slots[id]) == 0 {
 			delete(p.slots, id)
-			p.connections.Unprotect(id, Tag)
+			p.connections.Unprotect(id, p.tag)
 		}
 	}
 	p.taken -= len(removed)
@@ -178,12 +192,19 @@ func (p *Pool) AllowStream(c network.Conn) bool {
 	return slot == nil || (slot.streams.Allow() && len(c.GetStreams()) <= maxStreams)
 }
 
-// AllowRumor reports whether a rumor may be sent to one reader now.
-func (p *Pool) AllowRumor(bytes int) bool { return p.rumors.AllowN(time.Now(), max(bytes, minCost)) }
+// AllowRumor reports whether a rumor may be sent to one reader now. Waiting syncs never delay it.
+func (p *Pool) AllowRumor(bytes int) bool {
+	now := time.Now()
+	if !p.rumors.AllowN(now, bytes) {
+		return false
+	}
+	p.total.ReserveN(now, bytes)
+	return true
+}
 
 // AwaitFrame blocks until the budget covers a frame of a feed stream, in either direction.
 func (p *Pool) AwaitFrame(ctx context.Context, bytes int) error {
-	return p.syncs.WaitN(ctx, max(bytes, minCost))
+	return p.total.WaitN(ctx, max(bytes, minCost))
 }
 
 // Work runs one request at a time. f returns for how long it has occupied the event loop, which delays later requests.

@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -86,7 +87,7 @@ func TestCircuitsAreBoundedForEachMemberAndPaced(t *testing.T) {
 
 		send := func() time.Duration {
 			start := time.Now()
-			for range rate / 2048 {
+			for range 2 * rate / 2048 {
 				last.Write(make([]byte, 2048))
 			}
 			return time.Since(start).Round(time.Millisecond)
@@ -94,6 +95,32 @@ func TestCircuitsAreBoundedForEachMemberAndPaced(t *testing.T) {
 		require.Equal(t, time.Second, send(), "half of it is the burst")
 		p.Remove(func(*Slot) bool { return true }) // as after a grant
 		require.Zero(t, send())
+	})
+}
+
+func TestRumorsUseSevenEighthsOfTheRateAndSyncsTheRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, size, seconds = 8 << 20, 128, 20
+		p := New(1, rate, connmgr.NullConnMgr{})
+		ctx, stop := context.WithCancel(t.Context())
+		fetched := make(chan int)
+		go func() {
+			total := 0
+			for p.AwaitFrame(ctx, 64<<10) == nil {
+				total += 64 << 10
+			}
+			fetched <- total
+		}()
+		for range seconds * 16 {
+			for range rate / 8 * 7 / 16 / size {
+				require.True(t, p.AllowRumor(size))
+			}
+			time.Sleep(time.Second / 16)
+		}
+		stop()
+		require.InEpsilon(t, rate+seconds*rate/8, <-fetched, 0.05, "the burst, and an eighth")
+		require.True(t, p.AllowRumor(rate/2))
+		require.False(t, p.AllowRumor(rate/2))
 	})
 }
 

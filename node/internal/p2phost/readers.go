@@ -72,7 +72,7 @@ func (r *splitResources) Close() error {
 	return errors.Join(r.ResourceManager.Close(), r.forReaders.Close())
 }
 
-// growingLimiter raises the shared limits by what the present readers hold of them: their connections, and the
+// growingLimiter raises the shared limits by what the present readers and subscribers hold of them: their connections, and the
 // streams that they opened before they were known as readers.
 type growingLimiter struct {
 	rcmgr.Limiter

@@ -98,6 +98,7 @@ func (s *Subscribers) Inspect(from peer.ID, rpc *pubsub.RPC) {
 			rpc.Control.Graft = append(rpc.Control.Graft, &pubsubpb.ControlGraft{TopicID: &topic})
 		}
 		delete(s.grafted, from)
+		s.Gate.RemoveSubscriber(from)
 	case len(grafts) > 0:
 		rpc.Control.Graft = nil
 		for _, graft := range grafts {
@@ -111,6 +112,7 @@ func (s *Subscribers) add(p peer.ID, topic string) {
 	if s.valid(topic) && len(s.grafted[p]) < wire.MaxTopics && !slices.Contains(s.grafted[p], topic) {
 		s.grafted[p] = append(s.grafted[p], topic)
 		s.dropDisconnected()
+		s.Gate.AddSubscriber(p)
 	}
 }
 
@@ -145,6 +147,7 @@ func (s *Subscribers) Graft(p peer.ID, topic string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.remove(p, topic)
+	s.Gate.RemoveSubscriber(p)
 }
 
 // DeliverMessage implements pubsub.RawTracer, and forwards a validated message to the subscribers. Pubsub calls it in the goroutine that
