@@ -34,7 +34,13 @@ func TestCompatGoAPI(t *testing.T) {
 	require.NoError(t, err)
 	current, absent := listGoAPI(t, "..")
 	require.Empty(t, absent, "documented names that do not exist")
-	requireKept(t, strings.Split(strings.TrimSpace(string(released)), "\n"), current)
+	upgrading, err := os.ReadFile(filepath.Join("..", "docs", "upgrading.md"))
+	require.NoError(t, err)
+	isAnnounced := func(line string) bool {
+		name, _, _ := strings.Cut(line, " ")
+		return strings.Contains(string(upgrading), "`"+filepath.Base(name)+"` is gone")
+	}
+	requireKept(t, slices.DeleteFunc(strings.Split(strings.TrimSpace(string(released)), "\n"), isAnnounced), current)
 }
 
 var supportedPackage = regexp.MustCompile(`^(discovery|nonce(/worker)?|node(/(api|client|consensus|handler|query))?|` +
@@ -117,7 +123,7 @@ func importLibrary(t *testing.T, dir string) map[string]*types.Package {
 
 func nameOfObject(o types.Object) string { return o.Pkg().Path() + "." + o.Name() }
 
-// addPackage notes the aliases by which p names internal types. A type may move into an internal package if an alias remains.
+// addPackage notes the aliases by which p names the types of unsupported packages. A type may move there if an alias remains.
 func (a *goAPI) addPackage(p *types.Package) {
 	a.public = append(a.public, p)
 	for _, name := range p.Scope().Names() {
@@ -125,10 +131,15 @@ func (a *goAPI) addPackage(p *types.Package) {
 		if alias == nil || !alias.IsAlias() || !alias.Exported() {
 			continue
 		}
-		if named, ok := types.Unalias(alias.Type()).(*types.Named); ok && strings.Contains(nameOfObject(named.Obj()), "/internal/") {
+		if named, ok := types.Unalias(alias.Type()).(*types.Named); ok && isUnsupported(named.Obj().Pkg()) {
 			a.aliases[nameOfObject(named.Obj())] = nameOfObject(alias)
 		}
 	}
+}
+
+func isUnsupported(p *types.Package) bool {
+	dir, isOurs := strings.CutPrefix(p.Path(), modulePrefix)
+	return isOurs && !supportedPackage.MatchString(dir)
 }
 
 var qualifiedName = regexp.MustCompile(regexp.QuoteMeta(modulePrefix) + `[\w/]+\.\w+`)

@@ -148,6 +148,6 @@ func TestCompatImportCommand(t *testing.T) {
 	require.NoError(t, err)
 
 	n := up(t, 1)
-	n.cli("n1", "state", "import", export)
+	n.cli("n1", "state", "import", "--adopt", export)
 	require.Equal(t, old.want, n.appValues("n1"))
 }
