@@ -20,9 +20,10 @@ const (
 	// maxAncestors is how many earlier generations a lineage lists. Guess: enough for a node that restarts in a loop for an hour
 	// under Kubernetes' backoff, at about 7 bytes each in every rumor.
 	maxAncestors = 16
-	// maxLineage is the longest encoded lineage that an owner signs, in bytes: what the largest digest on Members leaves of
-	// wire.MaxDigest.
+	// maxLineage is the longest encoded lineage that an owner signs, in bytes.
 	maxLineage = 120
+	// maxMembersLineage replaces it on Members. It is what the largest digest there leaves of wire.MaxDigest, with versions below 2^49.
+	maxMembersLineage = 109
 	// ancestorsFor is how long after its end a generation is listed. Replicas forget a copy long before that.
 	ancestorsFor = quarantineFor
 )
@@ -94,14 +95,14 @@ func historyOf(d *Digest) *lineage {
 	return l
 }
 
-// continueLineage is the lineage of the digest that follows held in generation.
-func continueLineage(held *Digest, generation Generation) wire.Lineage {
-	if held.Generation == generation && held.Lineage != "" {
+// continueLineage is the lineage of next, the digest that follows held.
+func continueLineage(held, next *Digest) wire.Lineage {
+	if held.Generation == next.Generation && held.Lineage != "" {
 		return held.Lineage
 	}
 	l := historyOf(held)
-	l.settle(generation)
-	return l.encodeFor(generation, 0)
+	l.settle(next.Generation)
+	return l.encodeFor(next, 0)
 }
 
 // mergeLineages is the lineage of d once it includes the state under other too.
@@ -111,7 +112,7 @@ func mergeLineages(d, other *Digest) wire.Lineage {
 	for _, a := range theirs.ancestors {
 		l.add(a)
 	}
-	return l.encodeFor(d.Generation, other.Generation)
+	return l.encodeFor(d, other.Generation)
 }
 
 // upTo is the last included version of generation; 0 when none is known to be.
@@ -125,12 +126,20 @@ func (l *lineage) upTo(generation Generation) Version {
 	return 0
 }
 
-// shared is the version of the newest state that both l and other include; 0 when they have none in common.
-func (l *lineage) shared(other *lineage) (version Version) {
+// shared returns the newest state that both l and other include, and the newest version that they share in another generation.
+// Both are zero if there is none.
+func (l *lineage) shared(other *lineage) (last ancestor, before Version) {
 	for _, a := range slices.Concat(l.ancestors, other.ancestors) {
-		version = max(version, min(a.Version, l.upTo(a.Generation), other.upTo(a.Generation)))
+		a.Version = min(a.Version, l.upTo(a.Generation), other.upTo(a.Generation))
+		switch {
+		case a.Generation == last.Generation:
+		case a.Version > last.Version:
+			last, before = a, last.Version
+		default:
+			before = max(before, a.Version)
+		}
 	}
-	return version
+	return last, before
 }
 
 func (l *lineage) find(generation Generation) (int, bool) {
@@ -156,13 +165,17 @@ func (l *lineage) settle(current Generation) {
 	}
 }
 
-// encodeFor encodes l for a digest of generation current. While it is too long it leaves out the oldest ancestor other than keep.
-func (l *lineage) encodeFor(current, keep Generation) wire.Lineage {
+// encodeFor encodes l for the digest d. While it is too long it leaves out the oldest ancestor other than keep.
+func (l *lineage) encodeFor(d *Digest, keep Generation) wire.Lineage {
+	current, limit := d.Generation, maxLineage
+	if d.BeatLength != 0 {
+		limit = maxMembersLineage
+	}
 	l.ancestors = slices.DeleteFunc(l.ancestors, func(a ancestor) bool { return a.Generation <= l.settled || a.Generation >= current })
 	l.trimmed = max(l.trimmed, l.settled)
 	for {
 		encoded := l.encode()
-		if len(l.ancestors) <= maxAncestors && len(encoded) <= maxLineage {
+		if len(l.ancestors) <= maxAncestors && len(encoded) <= limit {
 			return encoded
 		}
 		i := slices.IndexFunc(l.ancestors, func(a ancestor) bool { return a.Generation != keep })

@@ -18,7 +18,7 @@ func generationAt(start time.Time) Generation { return Generation(start.Unix()) 
 
 // next is the digest that follows d in generation.
 func next(d Digest, generation Generation) Digest {
-	return Digest{Generation: generation, Version: d.Version + 1, Lineage: continueLineage(&d, generation)}
+	return Digest{Generation: generation, Version: d.Version + 1, Lineage: continueLineage(&d, &Digest{Generation: generation})}
 }
 
 // The example of PROTOCOL.md.
@@ -76,9 +76,11 @@ func TestTheLargestDigestWithALineageIsWithinTheLimit(t *testing.T) {
 		}
 		require.LessOrEqual(t, len(d.Lineage), maxLineage)
 	})
+	const high = 1<<49 - 1 // 17 years of a million commits a second
 	largest := Digest{
-		Generation: math.MaxUint64, Version: math.MaxUint64, Floor: math.MaxUint64, Entries: wire.MaxEntries, Bytes: wire.MaxBytes,
-		Status: wire.Leaving, Lineage: wire.Lineage(strings.Repeat("l", maxLineage)), BeatAnchor: wire.Anchor{1}, BeatT0: math.MaxUint64,
+		Generation: math.MaxUint64, Version: high, Floor: high, Entries: wire.MaxEntries, Bytes: wire.MaxBytes,
+		Status: wire.Leaving, Lineage: wire.Lineage(strings.Repeat("l", maxMembersLineage)), Rewritten: high, Lowered: high,
+		BeatAnchor: wire.Anchor{1}, BeatT0: high,
 		BeatInterval: wire.MaxBeatInterval, BeatLength: wire.MaxBeats, BeatStrands: wire.Anchors(strings.Repeat("s", 15*16)),
 	}
 	decoded, err := wire.UnmarshalDigest(wire.MarshalDigest(&largest))

@@ -102,6 +102,9 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 		if err != nil {
 			return nil, err
 		}
+		if self.Lineage {
+			s.noteRewrite(&p.next.digest, &e, p.next.tree.get(e.Key))
+		}
 		p.put(e, s.hasher)
 	}
 	if held := p.held.digestOrZero(); !p.quota.Allow(&held) {
@@ -135,7 +138,8 @@ func (s *State) begin(self Self, above Version) (*Pending, error) {
 		BeatStrands: self.BeatStrands,
 	}
 	if self.Lineage {
-		p.next.digest.Lineage = continueLineage(&held, self.Generation)
+		p.next.digest.Lineage = continueLineage(&held, &p.next.digest)
+		p.next.digest.Rewritten, p.next.digest.Lowered = max(held.Rewritten, 1), held.Lowered
 	}
 	return p, nil
 }

@@ -2,9 +2,7 @@ package gossipstate
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -13,22 +11,33 @@ import (
 )
 
 // This file merges two states of one owner that have diverged: the one that it runs on, and one that it had lost.
+//
+// Invariant: a merge changes no clock. The two states count as two writers, so a write never wins because it was recovered.
 
-// Recovered lists the keys that a merge changes in the owner's namespace, each list sorted.
-type Recovered struct {
-	Restored []string // keys that get the value of the lost state
-	Deleted  []string // keys that the lost state had deleted
+// Lost is a state of its own that a peer has returned to an owner.
+type Lost struct {
+	State *State  // holds the owner's copy
+	Held  Version // a version of the owner's present history that this peer was seen to hold earlier; 0 if unknown
+	// Own lists the generations in which the running process has signed the owner's present state.
+	Own []Generation
 }
 
-// PrepareMerge is like Prepare, for an owner that has received an earlier state of its own that its current state does not include. lost
-// must hold that state, and its generation must be earlier than self's. The pending state merges the two by key:
+// Recovered describes a merge.
+type Recovered struct {
+	Restored []string // keys that get the value of the lost state, sorted
+	Deleted  []string // keys that the lost state had deleted, sorted
+	Reverted bool     // the lost state continues one of the running process, which has therefore gone back in time
+}
+
+// PrepareMerge is like Prepare, for an owner that has received a state of its own that its current state lacks. That state's
+// generation must be earlier than self's. The pending state merges the two by key:
 //
 //   - A key that only one of them changed since they diverged keeps that change.
-//   - A key that both changed keeps the later write. Writes of this process, which started at started, are always later.
+//   - A key that both changed keeps the write with the higher clock, and on a tie the lost one.
 //
 // It returns a *QuotaError if the merged state is too large, errVersionExhausted, or ErrNotFound if lost holds no such state.
-func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
-	theirs := lost.owners[self.ID]
+func (s *State) PrepareMerge(self Self, lost Lost, sign wire.Signer, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
+	theirs := lost.State.owners[self.ID]
 	if theirs == nil || theirs.digest.Generation >= self.Generation {
 		return nil, Recovered{}, fmt.Errorf("%w: no earlier state of %s to merge", ErrNotFound, self.ID)
 	}
@@ -37,33 +46,35 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 	if err != nil {
 		return nil, Recovered{}, err
 	}
-	d := &p.next.digest
-	if held := p.held.digestOrZero(); !p.quota.Allow(&held) || !p.quota.Allow(&theirs.digest) {
+	d, held := &p.next.digest, p.held.digestOrZero()
+	if !p.quota.Allow(&held) || !p.quota.Allow(&theirs.digest) {
 		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
 	}
-	m := newThreeWay(p.held, theirs, started, now)
-	m.guarded = s.merged.guard != nil
-	m.replaced = func(winner, loser *Entry) bool { return s.isReplaced(Record{self.ID, winner}, Record{self.ID, loser}) }
-	var recovered Recovered
-	keys := m.differences()
-	// Sources and first clocks must not be the reason why a merge exceeds the quota.
-	spare := int64(p.limit.Bytes) - int64(p.held.digestOrZero().Bytes+theirs.digest.Bytes)
-	m.marksFit = int64(len(keys))*origin.MaxSourceSize <= spare
+	m := threeWay{
+		owner: self.ID, ours: p.held, theirs: theirs, parting: s.partingOf(p.held, theirs, lost),
+		now: uint64(now.UnixMilli()), guarded: s.merged.guard != nil,
+	}
+	recovered := Recovered{Reverted: m.reverted}
+	keys := differences(p.held, theirs)
+	// Sources must not be the reason why a merge exceeds the quota.
+	m.sourcesFit = int64(len(keys))*origin.MaxSourceSize <= int64(p.limit.Bytes)-int64(held.Bytes+theirs.digest.Bytes)
 	for _, key := range keys {
-		ours := p.held.get(key)
 		e := m.ownEntry(key)
 		if s.recoverable(key) {
 			e = m.entry(key)
 		}
 		if m.guarded && Shared(s.cfg.Domain.Topic, key) {
-			m.nameSource(&e)
+			m.rank(&e)
 		}
-		recovered.note(ours, &e)
+		recovered.note(p.held.get(key), &e)
+		s.noteRewrite(d, &e, p.held.get(key))
+		s.noteRewrite(d, &e, theirs.get(key))
 		// Every entry in which the two differ gets the new version, so that a delta from either leads to the merged state.
 		e.Version = d.Version
 		p.put(e, s.hasher)
 	}
 	d.Floor, d.Lineage = max(d.Floor, theirs.digest.Floor), mergeLineages(d, &theirs.digest)
+	d.Rewritten, d.Lowered = max(d.Rewritten, theirs.digest.Rewritten), max(d.Lowered, theirs.digest.Lowered)
 	if p, err = s.finish(p, sign, forgetBefore); err != nil {
 		return nil, Recovered{}, err
 	}
@@ -81,44 +92,15 @@ func (r *Recovered) note(before, after *Entry) {
 	}
 }
 
-// threeWay is a three-way merge of two states of one owner.
-type threeWay struct {
-	ours, theirs *copyOf // ours is nil when the owner has no state yet
-	// An entry at or below base was there before the two parted. That holds because every change, merges included, puts what it
-	// changes at a version above all that came before.
-	base Version
-	// ourDrops is the version up to which an entry that we lack was deleted here, and its tombstone dropped since.
-	ourDrops     Version
-	started, now uint64 // unix ms
-	guarded      bool   // the State has a Guard
-	marksFit     bool   // the quota has room for a source or a first clock in each merged entry
-	// replaced is State.isReplaced.
-	replaced func(winner, loser *Entry) bool
-}
-
-func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
-	held := ours.digestOrZero()
-	history := historyOf(&held)
-	m := &threeWay{
-		ours: ours, theirs: theirs, base: history.shared(historyOf(&theirs.digest)),
-		started: uint64(started.UnixMilli()), now: uint64(now.UnixMilli()),
-	}
-	m.ourDrops = min(m.base, held.Floor)
-	if theirs.digest.Generation <= history.trimmed {
-		m.ourDrops = held.Floor // it may be an ancestor that was trimmed from our lineage
-	}
-	return m
-}
-
-// differences lists the keys under which the two states differ, sorted.
-func (m *threeWay) differences() []string {
+// differences lists the keys under which two states differ, sorted. Either may be nil.
+func differences(a, b *copyOf) []string {
 	var keys []string
-	for _, c := range []*copyOf{m.ours, m.theirs} {
+	for _, c := range []*copyOf{a, b} {
 		if c == nil {
 			continue
 		}
 		c.tree.each(func(e *Entry) bool {
-			if a, b := m.ours.get(e.Key), m.theirs.get(e.Key); a == nil || b == nil || !sameEntry(a, b) {
+			if x, y := a.get(e.Key), b.get(e.Key); x == nil || y == nil || !sameEntry(x, y) {
 				keys = append(keys, e.Key)
 			}
 			return true
@@ -126,6 +108,16 @@ func (m *threeWay) differences() []string {
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
+}
+
+// threeWay is a three-way merge of two states of one owner.
+type threeWay struct {
+	parting
+	owner        ID
+	ours, theirs *copyOf // ours is nil when the owner has no state yet
+	now          uint64  // unix ms
+	guarded      bool    // the State has a Guard
+	sourcesFit   bool    // the quota has room for a source in each merged entry
 }
 
 // entry is the merged entry under a key in which the two states differ.
@@ -142,47 +134,63 @@ func (m *threeWay) entry(key string) Entry {
 		return *ours
 	case ours.Version <= m.base:
 		return *theirs
-	case m.oursIsLater(ours, theirs):
-		return m.overriding(ours, theirs)
-	case m.adoptedSuccessor(ours, theirs):
+	case Internal(key) && ours.Written > theirs.Written && !isWithdrawal(ours):
+		return *ours // it describes what runs now, and no client counts its clock
+	case m.oursWins(ours, theirs):
 		return *ours
-	case m.onlyAdopted(ours, theirs):
-		return *theirs
-	default:
-		return m.overriding(theirs, ours)
 	}
+	return *theirs
 }
 
-// adoptedSuccessor reports whether ours is another author's write that beats theirs, and that was probably adopted in its
-// place. The time of a copy does not show when it was signed.
-func (m *threeWay) adoptedSuccessor(ours, theirs *Entry) bool {
-	owner := m.theirs.digest.Owner
-	w := origin.Of(owner, ours)
-	mayBeAncestor := m.theirs.digest.Generation <= historyOf(&m.ours.digest).trimmed && theirs.Version < ours.Version
-	return mayBeAncestor && w.Author != owner && w.CompareOrigin(origin.Of(owner, theirs)) > 0
+// oursWins orders two entries as if they came from two owners. theirs wins a tie, because peers hold it.
+func (m *threeWay) oursWins(ours, theirs *Entry) bool {
+	a, b := origin.Of(m.owner, ours), origin.Of(m.owner, theirs)
+	switch weFreed, theyFreed := a.Ending() == origin.Freed, b.Ending() == origin.Freed; {
+	case weFreed && !theyFreed:
+		return ends(a, b)
+	case theyFreed && !weFreed:
+		return !ends(b, a)
+	case a.Clock != b.Clock:
+		return a.Clock > b.Clock
+	case a.Author != b.Author, a.Author != m.owner && a.Time() != b.Time():
+		return a.CompareOrigin(b) > 0
+	}
+	return succeeds(ours, theirs) && !succeeds(theirs, ours) // ours has withdrawn or adopted that very write
 }
 
-// onlyAdopted reports whether ours is an adopted copy, and theirs a write of the owner. On an old disk, the owner may adopt
-// what was deleted long ago. That must not lift its write above those that have replaced it.
-func (m *threeWay) onlyAdopted(ours, theirs *Entry) bool {
-	owner := m.theirs.digest.Owner
-	return m.guarded && origin.Of(owner, ours).Copy && !origin.Of(owner, theirs).Copy && !isWithdrawal(theirs)
+// ends reports whether freed, the withdrawal of a replaced value, stands for w or for a successor of it. It beats no other write.
+func ends(freed, w origin.Write) bool {
+	return freed.Time() == w.Time() || freed.Time() > w.Time() && freed.Clock >= w.Clock
 }
 
-// nameSource makes a merged entry name the commit that first signed it. By its new version alone, a node that has seen
-// it go would take it for a new write. An entry whose clock was raised is one.
-func (m *threeWay) nameSource(e *Entry) {
-	w := origin.Of(m.theirs.digest.Owner, e)
-	if w.Copy {
+// rank gives a merged shared entry of the owner its place among the writes that readers have seen.
+func (m *threeWay) rank(e *Entry) {
+	if origin.Of(m.owner, e).Copy {
 		return
 	}
-	var source origin.Source
-	for _, c := range []*copyOf{m.ours, m.theirs} {
-		if signed := c.get(e.Key); m.marksFit && signed != nil && sameEntry(signed, e) {
-			source = origin.HistoryOf(&c.digest).SourceOf(signed)
+	// Readers order an author's writes with the same clock by time, and would otherwise keep the loser of a tie. The winner names
+	// no source then: a node that shows the loser may have a commit of that name from another branch.
+	if ours := m.ours.get(e.Key); ours != nil && !isWithdrawal(e) {
+		w, loser := origin.Of(m.owner, e), origin.Of(m.owner, ours)
+		if w.SameOrigin(loser) && !sameWrite(e, ours) && w.CompareOrigin(loser) <= 0 {
+			e.Ext = w.WithTime(loser.Time() + 1)
+			return
 		}
 	}
-	e.Ext = w.WithSource(source)
+	e.Ext = origin.Of(m.owner, e).WithSource(m.sourceOf(e))
+}
+
+// sourceOf returns the commit that first signed e. By its new version alone, a node that has seen e go would take it for a new
+// write. It returns none if both branches of a fork may have a commit of that name.
+func (m *threeWay) sourceOf(e *Entry) origin.Source {
+	for _, c := range []*copyOf{m.theirs, m.ours} {
+		if signed := c.get(e.Key); m.sourcesFit && signed != nil && sameEntry(signed, e) {
+			if source := origin.HistoryOf(&c.digest).SourceOf(signed); !m.isAmbiguous(source) {
+				return source
+			}
+		}
+	}
+	return origin.Source{}
 }
 
 // ownEntry is the merged entry under a key that describes the running process alone.
@@ -198,78 +206,14 @@ func (m *threeWay) withdrawn(e *Entry) Entry {
 	ext := origin.MarkWithdrawal(nil, e)
 	switch {
 	case m.guarded: // the key may have been created again, with a lower clock
-		ext = origin.Of(m.theirs.digest.Owner, e).MarkEnded(nil, origin.Freed)
+		ext = origin.Of(m.owner, e).MarkEnded(nil, origin.Freed)
 	case e.Tombstone:
 		return *e
 	}
 	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: m.now, Ext: ext}
 }
 
-// oursIsLater orders two entries that were both written after the states parted. Their clocks were counted apart, so the wall clock
-// of the owner decides. A withdrawal is no write: it ranks right after the value that it ended, and never ends one of a higher clock.
-func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
-	ourTime, weWithdrew := origin.Written(ours)
-	theirTime, theyWithdrew := origin.Written(theirs)
-	inThisProcess := ourTime >= m.started && ourTime <= m.now && ourTime != theirTime
-	if owner := m.theirs.digest.Owner; m.guarded { // these times never precede that of a replaced write
-		ourTime, theirTime = origin.Of(owner, ours).Time(), origin.Of(owner, theirs).Time()
-	}
-	switch {
-	case weWithdrew && !theyWithdrew:
-		return ours.Clock >= theirs.Clock && ourTime >= theirTime
-	case !weWithdrew && inThisProcess:
-		return true // even if the wall clock was set back
-	case theyWithdrew && !weWithdrew:
-		return ours.Clock > theirs.Clock || ourTime > theirTime
-	}
-	return cmp.Or(cmp.Compare(ourTime, theirTime), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
-}
-
-// isReplaced reports whether another owner's write beats the value winner, and would do so if no state had been lost:
-// it was written later, or it beats loser too. A delete always counts, because readers may have seen it.
-func (s *State) isReplaced(winner, loser Record) bool {
-	return winner.Live() && slices.ContainsFunc(s.Writers(winner.Entry.Key), func(other Record) bool {
-		if w := other.write(); w.Ending() == origin.Freed { // it has lost its rank, but still names its write
-			return w.Author != winner.Owner && w.Clock > winner.Entry.Clock && w.Time() >= winner.write().Time()
-		}
-		if other.Owner == winner.Owner || !other.beats(winner) {
-			return false
-		}
-		deleted := !other.Live() && (!isWithdrawal(other.Entry) || other.write().Ending() == origin.Lapsed)
-		if expired := other.Live() && !s.Visible(other).Live(); deleted || expired || other.write().Time() >= winner.write().Time() {
-			return true
-		}
-		return other.Author() != winner.Owner && other.beats(loser)
-	})
-}
-
-// overriding is winner with a clock that beats, in the merged view, every entry of other owners that loser had beaten.
-// A value that has been replaced would return with such a clock, so the higher of the two clocks decides instead.
-func (m *threeWay) overriding(winner, loser *Entry) Entry {
-	e, owner := *winner, m.theirs.digest.Owner
-	w, lost := origin.Of(owner, winner), origin.Of(owner, loser)
-	switch {
-	case w.Copy && w.Ending() == origin.Freed && w.Clock > lost.Clock: // the value that it has withdrawn had beaten loser
-	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
-		return *loser
-	case e.Clock > loser.Clock:
-	case lost.Ending() == origin.Freed: // it beats nothing
-	case m.replaced(winner, loser) && loser.Clock > e.Clock:
-		return *loser
-	case m.replaced(winner, loser):
-	case sameWrite(winner, loser) || isWithdrawal(winner) || loser.Clock == math.MaxUint64:
-		e.Clock = loser.Clock
-	default:
-		e.Clock = loser.Clock + 1
-	}
-	if ranksHigher := e.Clock > winner.Clock && !w.Copy; ranksHigher && m.guarded && m.marksFit {
-		e.Ext = w.MarkRaised()
-		raiseTime(&e, lost.Time()) // like any write that replaces another
-	}
-	return e
-}
-
-// sameWrite reports whether a and b stem from one write, of which merges may have changed version and clock.
+// sameWrite reports whether a and b stem from one write, of which merges may have changed the version.
 func sameWrite(a, b *Entry) bool {
 	return a.Written == b.Written && a.Tombstone == b.Tombstone && bytes.Equal(a.Value, b.Value) &&
 		a.ContentType == b.ContentType && a.Expires == b.Expires

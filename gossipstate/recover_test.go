@@ -18,7 +18,8 @@ import (
 type mortal struct {
 	*author
 	t            tester
-	started, now time.Time
+	now          time.Time
+	own          []Generation // of the running process
 	forgetBefore uint64
 }
 
@@ -45,8 +46,9 @@ func (m *mortal) backup() *State { return m.copyOf(m.state) }
 
 // startOn starts a new process on a copy of store.
 func (m *mortal) startOn(store *State) {
-	m.state, m.started = m.copyOf(store), m.tick()
-	m.self.Generation = max(m.self.Generation+1, generationAt(m.now))
+	m.state = m.copyOf(store)
+	m.self.Generation = max(m.self.Generation+1, generationAt(m.tick()))
+	m.own = []Generation{m.self.Generation}
 	if _, _, held := m.state.Digest(m.self.ID); held {
 		m.do()
 	}
@@ -74,8 +76,20 @@ func (m *mortal) send(from, to *State) (err error) {
 	return err
 }
 
-func (m *mortal) merge(lost *State) Recovered {
-	p, recovered, err := m.state.PrepareMerge(m.self, lost, m.sign, m.started, m.tick(), m.forgetBefore)
+// save returns a function that reverts m to its present state, memory included.
+func (m *mortal) save() (revert func()) {
+	state, self, own := m.backup(), m.self, slices.Clip(m.own)
+	return func() { m.state, m.self, m.own = m.copyOf(state), self, own }
+}
+
+func (m *mortal) merge(lost *State) Recovered { return m.mergeHeld(lost, 0) }
+
+func (m *mortal) mergeHeld(lost *State, held Version) Recovered {
+	if theirs, _ := lost.Item(m.self.ID); theirs.Generation >= m.self.Generation {
+		m.self.Generation = max(theirs.Generation+1, generationAt(m.tick()))
+		m.own = append(m.own, m.self.Generation)
+	}
+	p, recovered, err := m.state.PrepareMerge(m.self, Lost{lost, held, m.own}, m.sign, m.tick(), m.forgetBefore)
 	require.NoError(m.t, err)
 	m.state.Install(p)
 	m.signed(p)
@@ -84,8 +98,7 @@ func (m *mortal) merge(lost *State) Recovered {
 
 // meet merges into m any of its lost writes that peer holds, and sends the result to peer.
 func (m *mortal) meet(peer *State) {
-	own, _, _ := m.state.Digest(m.self.ID)
-	if theirs, _, held := peer.Digest(m.self.ID); held && !Includes(&own, theirs.Generation, theirs.Version) {
+	if m.state.Lacks(m.self.ID, peer) {
 		m.merge(peer)
 	}
 	require.NoError(m.t, m.send(m.state, peer))
@@ -116,11 +129,11 @@ func TestARestoredOwnerIsRefusedUntilItHasMerged(t *testing.T) {
 	require.Equal(t, "99", read(peer, "limit"))
 	onOurSide := m.backup()
 
-	require.Equal(t, Recovered{Restored: []string{"added", "limit"}, Deleted: []string{"banned"}}, m.merge(peer))
-	require.Equal(t, Clock(4), m.state.Get("both").Entry.Clock, "above the clock that peers knew")
+	require.Equal(t, Recovered{Restored: []string{"added", "both", "limit"}, Deleted: []string{"banned"}}, m.merge(peer))
+	require.Equal(t, Clock(3), m.state.Get("both").Entry.Clock, "the clock that peers knew")
 	for _, replica := range []*State{peer, onOurSide, old} {
 		m.follow(t, replica) // by a delta
-		require.Equal(t, map[string]string{"limit": "99", "added": "later", "both": "alone", "new": "alone", "same": "x"}, view(replica))
+		require.Equal(t, map[string]string{"limit": "99", "added": "later", "both": "lost again", "new": "alone", "same": "x"}, view(replica))
 	}
 }
 
@@ -138,15 +151,20 @@ func TestAnExpiryOnAnOldStoreDoesNotEndALaterValue(t *testing.T) {
 	require.Equal(t, map[string]string{"renewed": "new", "recreated": "new"}, view(peer))
 }
 
-func TestWritesOfThisProcessWinAlthoughItsClockWasSetBack(t *testing.T) {
+func TestTheHigherClockWinsAMergeAndPeersWinATie(t *testing.T) {
 	m := newMortal(t)
-	m.do(set("color", "lost"), set("size", "lost"))
+	m.do(set("higher", "confirmed"), set("tie", "confirmed"), set("lower", "confirmed"), set(LayerPrefix+"x", "stale"))
+	m.do(set("lower", "confirmed"), set(LayerPrefix+"x", "stale"))
 	peer := m.backup()
-	m.now = m.now.Add(-time.Hour)
 	m.wipe()
-	m.do(set("color", "acknowledged"))
+	m.do(set("higher", "default"), set("tie", "default"), set("lower", "default"), set(LayerPrefix+"x", "running"))
+	m.do(set("higher", "default"))
 	m.meet(peer)
-	require.Equal(t, map[string]string{"color": "acknowledged", "size": "lost"}, view(peer))
+	want := map[string]string{"higher": "default", "tie": "confirmed", "lower": "confirmed", LayerPrefix + "x": "running"}
+	require.Equal(t, want, view(peer))
+	for key, clock := range map[string]Clock{"higher": 2, "tie": 1, "lower": 2} {
+		require.Equal(t, clock, peer.Get(key).Entry.Clock, key)
+	}
 }
 
 func TestADeletionWhoseTombstoneWasDroppedSurvivesAMerge(t *testing.T) {
@@ -168,7 +186,7 @@ func TestAMergeThatExceedsTheQuotaChangesNothing(t *testing.T) {
 	peer := m.backup()
 	m.wipe()
 	m.do(batch(3000, 6000, setX)...)
-	_, _, err := m.state.PrepareMerge(m.self, peer, m.sign, m.started, m.now, 0)
+	_, _, err := m.state.PrepareMerge(m.self, Lost{State: peer}, m.sign, m.now, 0)
 	require.ErrorAs(t, err, new(*QuotaError))
 	m.do(batch(3000, 5000, del)...)
 	m.meet(peer)
@@ -208,34 +226,33 @@ func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 	})
 }
 
-// The model numbers the owner's operations, and a value is the number of the operation that wrote it. What a peer reads under a key
-// may only be replaced by a later operation on that key. A deletion holds as long as its tombstone is kept.
-func TestNoRestoreOrWipeUndoesWhatAPeerHolds(t *testing.T) {
+// What a peer reads under a key may only be replaced by a write or a deletion with at least the same clock, and every write keeps
+// its clock. A deletion holds as long as its tombstone is kept.
+func TestNoRestoreWipeOrRevertUndoesWhatAPeerHolds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const keys = 3
 		m := newMortal(t)
 		drops := rapid.Bool().Draw(t, "tombstones are dropped")
 		var peers, backups []*State
-		var seen [3][keys]int // by peer and key: the newest operation that it has shown
+		var reverts []func()
+		var seen [3][keys]Clock // by peer and key: the clock of the value that it has last shown
 		for range seen {
 			peers = append(peers, New(DefaultConfig(testDomain)))
 		}
-		operations, starts := 0, 0
-		var deletions [keys][]int
+		starts := 0
+		clocks := map[string]Clock{} // by value
+		var deleted [keys]Clock      // the highest clock of a deletion
 		check := func(*rapid.T) {
 			for i, peer := range peers {
 				for k := range keys {
 					rec, last := peer.Get(keyName(k)), seen[i][k]
-					later := slices.IndexFunc(deletions[k], func(n int) bool { return n >= last })
 					if !rec.Live() {
-						require.True(t, last == 0 || later >= 0, "peer %d: %s is gone, but nothing deleted it", i, keyName(k))
-						if last > 0 {
-							seen[i][k] = deletions[k][later]
-						}
+						require.GreaterOrEqual(t, deleted[k], last, "peer %d: %s is gone, but nothing deleted it", i, keyName(k))
 						continue
 					}
-					seen[i][k], _ = strconv.Atoi(string(rec.Entry.Value))
-					if !drops || later < 0 {
+					seen[i][k] = clocks[string(rec.Entry.Value)]
+					require.Equal(t, seen[i][k], rec.Entry.Clock, "peer %d: %s was raised", i, keyName(k))
+					if !drops || deleted[k] < last {
 						require.GreaterOrEqual(t, seen[i][k], last, "peer %d: %s went back", i, keyName(k))
 					}
 				}
@@ -250,17 +267,17 @@ func TestNoRestoreOrWipeUndoesWhatAPeerHolds(t *testing.T) {
 		key, peer := rapid.IntRange(0, keys-1), rapid.SampledFrom([]int{0, 1, 2})
 		t.Repeat(map[string]func(*rapid.T){
 			"set": func(t *rapid.T) {
-				operations++
-				m.do(set(keyName(key.Draw(t, "key")), strconv.Itoa(operations)))
+				name, value := keyName(key.Draw(t, "key")), strconv.Itoa(len(clocks))
+				m.do(set(name, value))
+				clocks[value] = m.state.Get(name).Entry.Clock
 			},
 			"delete": func(t *rapid.T) {
 				k := key.Draw(t, "key")
 				if read(m.state, keyName(k)) == "" {
 					t.Skip("absent")
 				}
-				operations++
-				deletions[k] = append(deletions[k], operations)
 				m.do(del(keyName(k)))
+				deleted[k] = max(deleted[k], m.state.Get(keyName(k)).Entry.Clock)
 			},
 			"drop tombstones": func(t *rapid.T) {
 				if _, _, held := m.state.Digest(m.self.ID); !drops || !held {
@@ -270,6 +287,13 @@ func TestNoRestoreOrWipeUndoesWhatAPeerHolds(t *testing.T) {
 				require.NoError(t, err)
 			},
 			"back up": func(*rapid.T) { backups = append(backups, m.backup()) },
+			"save":    func(*rapid.T) { reverts = append(reverts, m.save()) },
+			"revert": func(t *rapid.T) {
+				if drops || len(reverts) == 0 { // dropped tombstones can hide a fork
+					t.Skip("no snapshot")
+				}
+				reverts[rapid.IntRange(0, len(reverts)-1).Draw(t, "snapshot")]()
+			},
 			"restart": func(t *rapid.T) { start(t, m.state) },
 			"wipe":    func(t *rapid.T) { start(t, New(DefaultConfig(testDomain))) },
 			"restore": func(t *rapid.T) {

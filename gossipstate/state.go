@@ -177,6 +177,9 @@ func (s *State) commit(held *copyOf, u *Update, entries []Entry, hashes []wire.E
 	if reset {
 		removed = held.displace(swaps, hashes)
 	}
+	if s.forksFrom(held, next, swaps, removed) {
+		return Result{}, fmt.Errorf("%w: %s has signed version %d twice", ErrDiverged, u.Digest.Owner, held.digest.Version)
+	}
 	r := Result{Outcome: Applied, Old: held.digestOrZero(), Removed: removed, Reset: reset}
 	s.replace(held, next, swaps, &r)
 	return r, nil

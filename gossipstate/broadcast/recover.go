@@ -57,8 +57,12 @@ func (b Branch) Repair(ours, lost Branch) []gossipstate.Mutation {
 		earlier, later = later, earlier
 	}
 	head := later.head.header
+	afterGap := header{after: Position{max(head.after.Generation+1, b.digest.Generation), max(head.after.Seq, earlier.head.after.Seq)}}
+	if first, forked := ours.forkFrom(lost); forked {
+		return b.repairFork(ours, lost, first, afterGap)
+	}
 	if !later.continues(earlier) {
-		head = header{after: Position{max(head.after.Generation+1, b.digest.Generation), max(head.after.Seq, earlier.head.after.Seq)}}
+		head = afterGap
 	}
 	moved := b.place(slices.Concat(ours.segments, lost.segments))
 	if len(moved) == 0 && head == b.head.header {

@@ -33,6 +33,38 @@ func TestRepairPrefersTheLongerCopyOfOneGenerationWithoutAGap(t *testing.T) {
 	require.Empty(t, lost.Repair(ours, lost))
 }
 
+func TestRepairSendsTheEventsOfARevertedAuthorAgain(t *testing.T) {
+	event := func(payload string) []byte {
+		return appendRecord(nil, &Message{Name: "e", Payload: []byte(payload)}, epoch, nil)
+	}
+	lostValues := []Value{value(headSlot, after(2)), value(0, after(0), event("saved"), event("confirmed"))}
+	ourValues := []Value{value(headSlot, after(3)), value(0, after(0), event("saved"), event("new")), value(1, after(2), event("newer"))}
+	ours, lost := branch(t, ourValues...), branch(t, lostValues...)
+	for _, merged := range [][]Value{ourValues, append(lostValues, ourValues[2])} {
+		values := slices.Clone(merged)
+		for _, m := range branch(t, merged...).Repair(ours, lost) {
+			values = slices.DeleteFunc(values, func(v Value) bool { return v.Key == m.Key })
+			if !m.Delete {
+				values = append(values, Value{m.Key, m.Value})
+			}
+		}
+		logs := NewLogs()
+		require.Zero(t, logs.Update(author(a), values, epoch))
+		for read, want := range map[uint64][]string{1: {"confirmed", "gap", "new", "newer"}, 2: {"gap", "new", "newer"}} {
+			deliveries, _ := NewSequencer(logs, Cursor{}.Advance(at(a, after(0).after.Generation, read))).Next(epoch, 10)
+			var got []string
+			for _, d := range deliveries {
+				if d.Event == nil {
+					got = append(got, "gap")
+				} else {
+					got = append(got, string(d.Event.Payload))
+				}
+			}
+			require.Equal(t, want, got)
+		}
+	}
+}
+
 func TestRepairLeavesOnlyAGapIfNoSlotIsFree(t *testing.T) {
 	values := []Value{value(headSlot, header{after: Position{5, maxSegments}})}
 	for slot := range maxSegments {

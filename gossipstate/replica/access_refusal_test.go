@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 func (n *node) reportsRefusal(t *testing.T) bool {
@@ -49,4 +51,30 @@ func TestNewerListOutweighsRemovedMembersThatAdmitEachOther(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARehearsedRestoreIgnoresTheRefusalsOfProduction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		production, theirs := c.admitted(1)
+		authority, ours := c.admitted(1)
+		authority.grantAs(t, production, gossipstate.RoleAuthority) // as the restored list does
+		authority.grant(t, theirs[0])
+		within(t, 15*time.Second, "the member has that list", func() bool { return c.equal(authority, ours[0]) })
+		for _, n := range []*node{authority, ours[0]} {
+			c.partition(func(i int) int { // only production is in reach, as just after a start
+				if c.nodes[i] == n {
+					return 0
+				}
+				return i / 2
+			})
+			time.Sleep(time.Minute)
+			n.reach(production)
+			n.reach(theirs[0])
+			for range 10 {
+				time.Sleep(time.Second)
+				require.False(t, n.reportsRefusal(t))
+			}
+		}
+	})
 }

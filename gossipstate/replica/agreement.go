@@ -197,7 +197,7 @@ func (w *seenWait) poll(ctx context.Context, member gossipstate.ID) {
 		}
 		if a.err != nil {
 			pause = max(pause, seenRecheck)
-		} else if r.includesOwn(a.items, w.version) && w.topic.awaitRivals(ctx, member, a.items) {
+		} else if w.topic.confirms(ctx, a.items, w.version) && w.topic.awaitRivals(ctx, member, a.items) {
 			break
 		}
 		if !wait.Sleep(ctx, pause) {
@@ -216,4 +216,14 @@ func (r *Replica) includesOwn(items []wire.Item, v gossipstate.Version) bool {
 	return slices.ContainsFunc(items, func(it wire.Item) bool {
 		return it.Owner == r.self && it.Version >= v && uint64(it.Generation) >= r.firstGeneration.Load()
 	})
+}
+
+// confirms is like includesOwn, but does not count a copy that this process has signed and then lost by a revert.
+func (t *Topic) confirms(ctx context.Context, items []wire.Item, v gossipstate.Version) bool {
+	if !t.r.includesOwn(items, v) {
+		return false
+	}
+	disowned := true
+	err := t.read(ctx, func(_ *loop, tt *topicState) { disowned = slices.ContainsFunc(items, tt.Disowns) })
+	return err == nil && !disowned
 }

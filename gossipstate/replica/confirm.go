@@ -40,8 +40,8 @@ func (t *Topic) awaitRivals(ctx context.Context, holder gossipstate.ID, items []
 	return false
 }
 
-// BeatenError means that a write has no effect on some keys, because other nodes had already written values that win.
-// Repeating the write overwrites those.
+// BeatenError means that a write has no effect on some keys, because other nodes had already written values that win, or
+// this node had before it lost its disk. Repeating the write overwrites those.
 type BeatenError struct {
 	Keys []string // sorted; at least one
 }
@@ -82,11 +82,15 @@ func (t *Topic) CheckEffect(ctx context.Context, txn Txn, began time.Time) error
 	return &BeatenError{keys}
 }
 
-// beatenBefore reports whether the last write of key is another node's, and cannot be shown to follow this node's.
+// beatenBefore reports whether the last write of key is another node's or a recovered one, and cannot be shown to follow
+// this node's.
 func (tt *topicState) beatenBefore(key string, began, now time.Time) bool {
 	latest := tt.State.Latest(key)
-	if latest.Entry == nil || latest.Author() == tt.Self {
+	if latest.Entry == nil {
 		return false
+	}
+	if latest.Author() == tt.Self {
+		return latest.Owner == tt.Self && latest.Entry.Version == tt.Merged // a recovery has brought it back
 	}
 	if own := tt.State.GetOwned(tt.Self, key); own.Entry != nil && own.Entry.Clock == latest.Entry.Clock {
 		return true

@@ -65,7 +65,7 @@ func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 					return err != nil
 				})
 				require.EqualValues(t, 1, younger.count(CountIdentity, "stopped"))
-				require.EqualValues(t, 1, elder.count(CountIdentity, "moved"))
+				require.EqualValues(t, 2, elder.count(CountIdentity, "moved"), "above the younger, and above its challenge")
 				time.Sleep(10 * time.Second)
 				elder.set(t, "last", "word")
 				within(t, 10*time.Second, "the elder is heard", func() bool { return a.get(t, "last") == "word" && b.get(t, "last") == "word" })
@@ -73,8 +73,9 @@ func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				require.True(t, c.equal(a, b, elder))
 				require.Equal(t, written, a.digest(t, "main", elder.self), "nobody quarrels any more")
-				require.EqualValues(t, 1, elder.identityEvents())
-				require.EqualValues(t, 1, younger.identityEvents())
+				require.EqualValues(t, 2, elder.identityEvents())
+				require.EqualValues(t, 2, younger.identityEvents())
+				require.Zero(t, elder.Reverts())
 				for _, third := range []*node{a, b} {
 					require.Equal(t, "alive", third.status(t, elder))
 					require.Zero(t, third.count(CountTransition, "dead"))

@@ -38,3 +38,7 @@ func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
 // snapshot of the machine. Other files on that disk are then likely to be old too. An empty or damaged store does not count. It does
 // not block.
 func (r *Replica) RolledBack() bool { return r.rolledBack.Load() }
+
+// Reverts returns how often a peer has proved that this process has gone back in time, as when its machine is reverted to a snapshot
+// with memory. Whatever else the process holds is then old too. It does not block.
+func (r *Replica) Reverts() int { return int(r.reverts.Load()) }

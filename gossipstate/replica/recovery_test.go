@@ -143,6 +143,7 @@ func TestANodeThatStartsAloneOnAnOldOrEmptyStoreUndoesNothing(t *testing.T) {
 					}
 					m.bootFrom(old)
 					m.set(t, "both", "alone")
+					m.set(t, "new", "alone")
 					for range restarts {
 						m.restart()
 					}
@@ -150,10 +151,10 @@ func TestANodeThatStartsAloneOnAnOldOrEmptyStoreUndoesNothing(t *testing.T) {
 					c.connect(peer, m.node)
 					c.agree(m.node, peer)
 
-					want := map[string]string{"limit": "99", "added": "later", "both": "alone"}
+					want := map[string]string{"limit": "99", "added": "later", "both": "lost", "new": "alone"}
 					require.Equal(t, want, peer.values(t))
-					require.Equal(t, []string{"both=alone"}, seen(), "not even for a moment was anything else changed")
-					require.EqualValues(t, 2, m.count(CountRecovery, "restored"))
+					require.Equal(t, []string{"new=alone"}, seen(), "not even for a moment was anything else changed")
+					require.EqualValues(t, 3, m.count(CountRecovery, "restored"))
 					m.restart()
 					require.Equal(t, want, m.values(t), "the merge is on disk")
 				})
@@ -177,7 +178,7 @@ func TestOwnerRecoversAgainFromALaterPeerWithANewerCopy(t *testing.T) {
 				seen := late.changes(t)
 
 				m.bootFrom(old)
-				m.set(t, "both", "alone")
+				m.set(t, "new", "alone")
 				c.connect(early, m.node)
 				c.agree(m.node, early)
 				require.Equal(t, "99", m.get(t, "limit"))
@@ -190,8 +191,8 @@ func TestOwnerRecoversAgainFromALaterPeerWithANewerCopy(t *testing.T) {
 				from.host.Peerstore().AddAddrs(to.host.ID(), to.host.Addrs(), time.Hour)
 				c.connect(late, early) // it hears of the owner only through this peer
 				within(t, 30*time.Second, "all agree", func() bool { return c.equal(m.node, early, late) })
-				require.Equal(t, map[string]string{"limit": "100", "both": "alone"}, early.values(t))
-				require.Equal(t, []string{"both=alone"}, seen())
+				require.Equal(t, map[string]string{"limit": "100", "both": "lost", "new": "alone"}, early.values(t))
+				require.Equal(t, []string{"new=alone"}, seen())
 				c.settle()
 				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.view.Described(late.self, holder.KeyHolds)) })
 				recovery, err := m.Recovery(t.Context())
@@ -280,12 +281,60 @@ func TestWaitingForPeersDoesNotCountACopyThatTheOwnerLost(t *testing.T) {
 		c := newCluster(t)
 		m, _, holder := c.lostWrites()
 		m.bootFrom(nil)
-		w := m.set(t, "both", "alone")
+		began := time.Now()
+		m.set(t, "both", "alone")
+		w := m.set(t, "new", "alone")
 		c.connect(holder, m.node)
 		_, _, err := m.topic(t).WaitSeen(t.Context(), w.Value.Version, 1)
 		require.NoError(t, err)
-		require.Equal(t, "alone", holder.get(t, "both"))
+		require.Equal(t, "alone", holder.get(t, "new"))
+		var beaten *BeatenError
+		require.ErrorAs(t, m.topic(t).CheckEffect(t.Context(), Txn{Set: []TxnSet{{Key: "both", Value: []byte("alone")}}}, began), &beaten)
 	})
+}
+
+// giveFuture gives peer the states that n would have signed next, and has lost by a revert.
+func (n *node) giveFuture(t *testing.T, peer *node, mutations ...gossipstate.Mutation) {
+	future := authorOf(t, n.key, "test")
+	future.self.Generation, future.self.Lineage = n.digest(t, "main", n.self).Generation, true
+	n.inLoop(t, func(tb *loop) {
+		tt := tb.view.Topic("main")
+		saved, err := wire.Verify(tt.Domain, tt.State.Updates(wire.Want{Owner: n.self}, wire.MaxFrame)[0])
+		require.NoError(t, err)
+		_, err = future.states["main"].Apply(&saved, n.self, time.Now())
+		require.NoError(t, err)
+	})
+	for _, m := range mutations {
+		future.write(t, "main", m)
+	}
+	outcome, err := peer.take(t, "main", future.update("main"))
+	require.NoError(t, err)
+	require.Equal(t, gossipstate.Applied, outcome)
+}
+
+func TestARevertedNodeLosesNothingAndIsNotConfirmedByItsLostWrites(t *testing.T) {
+	for writes := 1; writes <= 3; writes++ { // its version is below, at and above that of the peer's copy
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			n, peer := c.start(), c.start()
+			c.connect(peer, n)
+			n.set(t, "limit", "10")
+			c.agree(n, peer)
+			c.partition(func(i int) int { return i })
+			n.giveFuture(t, peer, gossipstate.Mutation{Key: "limit", Value: []byte("99")}, gossipstate.Mutation{Key: "added"})
+			first := n.set(t, "status", "up")
+			for range writes - 1 {
+				n.set(t, "status", "up")
+			}
+			c.partition(nil)
+			_, _, err := n.topic(t).WaitSeen(t.Context(), first.Value.Version, 1)
+			require.NoError(t, err)
+			require.Equal(t, "up", peer.get(t, "status"))
+			within(t, 15*time.Second, "the node merges", func() bool { return n.Reverts() == 1 && c.equal(n, peer) })
+			require.Equal(t, map[string]string{"limit": "99", "added": "", "status": "up"}, peer.values(t))
+			within(t, 5*time.Second, "it is not flagged", func() bool { return !peer.equivocated(t, n.self) })
+		})
+	}
 }
 
 func TestAMergeThatDoesNotFitWaitsForRoomAndLosesNothing(t *testing.T) {

@@ -71,6 +71,7 @@ type stamp struct {
 	topic      int
 	generation wire.Generation
 	version    wire.Version
+	root       wire.Root // a reverted owner signs its versions again
 }
 
 // history records every state that one owner has signed.
@@ -137,7 +138,7 @@ func (h *history) record(t *topic, pending *gossipstate.Pending) {
 	for i := range entries {
 		records = append(records, gossipstate.Record{Owner: d.Owner, Entry: &entries[i]})
 	}
-	h.said[stamp{t.index, d.Generation, d.Version}] = &said{d.Item(), contents(records), pending}
+	h.said[stamp{t.index, d.Generation, d.Version, d.Root}] = &said{d.Item(), contents(records), pending}
 }
 
 // contents returns a checksum of the entries that does not depend on their order.
@@ -230,7 +231,7 @@ func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {
 	if before.compare(old) != 0 {
 		p.s.fail("node %d: the copy of node %d was replaced, but not the one it held", p.node.index, n.index)
 	}
-	signed := n.said.said[stamp{t.index, d.Generation, d.Version}]
+	signed := n.said.said[stamp{t.index, d.Generation, d.Version, d.Root}]
 	t.setHeld(n, signed)
 	before.since = p.s.clock
 	if records := t.State.ListOwned(owner, ""); signed == nil || contents(records) != signed.sum {
@@ -243,7 +244,7 @@ func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {
 func (p *process) checkStored(old *said, w *store.Write) *said {
 	owner := p.s.byID[w.Owner]
 	d, _ := wire.UnmarshalDigest(w.Signed.Digest) // the holder has verified it
-	signed := owner.said.said[stamp{topicOf(w.Topic), d.Generation, d.Version}]
+	signed := owner.said.said[stamp{topicOf(w.Topic), d.Generation, d.Version, d.Root}]
 	if old != nil && signed == old && !w.Reset && len(w.Delete)+len(w.Put) == 0 {
 		return signed // only the proof of life has changed
 	}

@@ -391,8 +391,6 @@ func (c *checker) mayBeat(w, v *write) bool {
 		return true
 	case v.replaces[w]:
 		return c.forgotten[w]
-	case hasLostADisk(w.node): // recovery raises the clocks of its writes
-		return true
 	}
 	if c.strict {
 		return compareVersions(w, v) > 0

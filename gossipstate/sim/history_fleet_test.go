@@ -29,8 +29,10 @@ type fleet struct {
 	list      *gossipstate.Access // the authority's; nil in an open network
 	values    int                 // how many have been written
 	snapshots map[*node]diskSnapshot
-	loaded    bool // whether bulk keys were ever written
-	repairs   int  // how often all machines were repaired
+	saved     map[*node]savedMachine
+	lostRules map[string]gossipstate.Mutation // by key: the access rules that the authority had when it was last reverted
+	loaded    bool                            // whether bulk keys were ever written
+	repairs   int                             // how often all machines were repaired
 }
 
 // diskSnapshot is a copy of a disk. The zero value is a new disk.
@@ -48,7 +50,7 @@ func fleetOf(setup historySetup) *fleet {
 	s := newHistorySim(setup)
 	return &fleet{
 		checker: newChecker(s, setup.strict), machines: slices.Clone(s.nodes),
-		snapshots: map[*node]diskSnapshot{},
+		snapshots: map[*node]diskSnapshot{}, saved: map[*node]savedMachine{},
 	}
 }
 
@@ -92,6 +94,7 @@ func (f *fleet) settle() {
 		return
 	}
 	f.checkBudgets()
+	f.checkLostRules()
 	for _, key := range slices.Sorted(maps.Keys(f.writes)) {
 		if !f.isStranded(key) {
 			f.checkSettled(key, f.readers())
@@ -345,7 +348,7 @@ func (f *fleet) editList(edit []gossipstate.Mutation) {
 	if len(edit) > 0 {
 		mustCommit(f.s.authority.proc, members, edit...)
 	}
-	f.list = accessListOf(f.s.authority.proc)
+	f.list = f.withLostRules(accessListOf(f.s.authority.proc))
 	f.excuseUnadoptable(f.holders())
 }
 

@@ -4,6 +4,8 @@ package sim
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -52,8 +54,6 @@ func isPartitioned(s *Sim) bool { return s.sides != nil }
 
 func holdsMain(n *node) bool { return n.holds(mainTopic) }
 
-func hasLostADisk(n *node) bool { return n.lost }
-
 func diskMayFail(p *process) bool { return p.diskFails() || p.cutAfter > 0 }
 
 func writable(n *node) bool {
@@ -69,6 +69,19 @@ func checksumOf(p *process) uint64 { return p.topic[mainTopic].sum }
 
 // accessListOf returns nil in an open network.
 func accessListOf(p *process) *gossipstate.Access { return p.Access() }
+
+// storedRulesOn returns the entries of the authority's access list on the disk of n.
+func storedRulesOn(n, authority *node) (rules []wire.Entry) {
+	if copies := n.disk.copies[members]; len(copies) > authority.index && copies[authority.index].state != nil {
+		rules = copies[authority.index].state.pending.Entries()
+	}
+	return slices.DeleteFunc(rules, func(e wire.Entry) bool { return !strings.HasPrefix(e.Key, gossipstate.AccessPrefix) })
+}
+
+// ruleOn returns the authority's entry of the access list as p holds it, or nil.
+func ruleOn(p *process, key string) *wire.Entry {
+	return membersStateOf(p).GetOwned(p.s.authority.id, key).Entry
+}
 
 func keysAtRiskOn(p *process) []string { return p.Life.AtRisk(mainTopicName, p.s.now()) }
 

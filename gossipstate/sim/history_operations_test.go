@@ -116,6 +116,8 @@ var operationKinds = []operationKind{
 		draw:  func(g *generator, _ *node, o *operation) { o.count, o.duration = 100+g.rng.IntN(60), day },
 		apply: func(f *fleet, n *node, o operation) bool { return f.writeSessions(n, o.count, o.duration) },
 	},
+	nodeOperation("save", 0, (*fleet).save),
+	nodeOperation("revert", 0, (*fleet).revert),
 	nodeOperation("leave", 0, (*fleet).leave),
 	nodeOperation("join", 0, (*fleet).join),
 	nodeOperation("serve", 0, (*fleet).serve),

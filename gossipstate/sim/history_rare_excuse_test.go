@@ -12,7 +12,7 @@ import (
 const (
 	successorAway      exception = "only holder of the successor away"
 	lostDuringRecovery exception = "lost during recovery"
-	raisedByRecovery   exception = "raised by a recovery"
+	recoveryTie        exception = "tie in a recovery"
 	onlyFollowerHadIt  exception = "only a follower had the delete and the value"
 	lateWithoutAccess  exception = "late write of a removed node"
 )
@@ -49,8 +49,8 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 	v := c.valueOf(r)
 	successors := slices.DeleteFunc(slices.Clone(c.writes[v.key]), func(w *write) bool { return !w.replaces[v] })
 	switch {
-	case r.Entry.Clock > v.clock && c.writtenDuringRecovery(append(successors, v)):
-		c.allowReturn(v, c.useRare(raisedByRecovery))
+	case len(successors) == 0 && c.hasTie(v):
+		c.noteExcuse(v, c.useRare(recoveryTie))
 	case !c.isLate(v, v):
 		return false
 	case p.node.follows && len(successors) == 0:
@@ -63,15 +63,11 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 	return true
 }
 
-// writtenDuringRecovery reports whether each of writes was made by a node that lacked an earlier write of its own to the key.
-func (c *checker) writtenDuringRecovery(writes []*write) bool {
-	for _, w := range writes {
-		wasLost := func(earlier *write) bool { return earlier.node == w.node && earlier.at < w.at && !w.replaces[earlier] }
-		if !hasLostADisk(w.node) || !slices.ContainsFunc(c.writes[w.key], wasLost) {
-			return false
-		}
-	}
-	return true
+// hasTie reports whether the author of v has given its clock to another write of the key, on a disk that lacked v or that v lacked.
+func (c *checker) hasTie(v *write) bool {
+	return slices.ContainsFunc(c.writes[v.key], func(w *write) bool {
+		return w != v && w.node == v.node && w.clock == v.clock && !v.replaces[w]
+	})
 }
 
 // useRare records that the history needs an exception, and returns it.

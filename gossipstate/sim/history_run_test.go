@@ -54,6 +54,9 @@ func (r *historyRun) do(o operation) {
 		}
 	}()
 	if r.apply(o) {
+		if slices.Contains(removesDisk, o.name) {
+			r.excuseLostRules()
+		}
 		r.applied.operations = append(r.applied.operations, o)
 	}
 }

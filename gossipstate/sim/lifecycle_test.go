@@ -191,8 +191,12 @@ func TestNodeThatWritesAfterLosingItsStoreStillConverges(t *testing.T) {
 		w.run(40 * time.Second)
 		w.Restart(4, true)
 		w.within(w.cfg.FirstSync, func() bool { return w.published(4) }, "node 4 publishes alone")
+		before := w.owned[ownedKey{4, "~/mine"}]
 		for i := range seed / 2 { // reach a version below, equal to or above the earlier one
 			w.set(4, "~/mine", fmt.Sprint("after ", i))
+		}
+		if w.owned[ownedKey{4, "~/mine"}].clock == before.clock { // the peers' copy wins a tie
+			w.owned[ownedKey{4, "~/mine"}] = before
 		}
 		w.run(5 * time.Second)
 		w.Heal()

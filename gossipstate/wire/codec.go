@@ -46,13 +46,37 @@ func MarshalDigest(d *Digest) []byte {
 	if d.Lineage != "" {
 		b = protowire.AppendString(protowire.AppendTag(b, digestLineage, protowire.BytesType), string(d.Lineage))
 	}
-	return b
+	return appendVersion(appendVersion(b, digestRewritten, d.Rewritten), digestLowered, d.Lowered)
 }
 
-// digestLineage is the field of a digest that holds its lineage. Nodes that do not know the field pass a digest on whatever the
-// field holds, so no content may make the digest malformed. The generated decoder would refuse another wire type, and is therefore
-// not used for it.
-const digestLineage protowire.Number = 14
+func appendVersion(b []byte, field protowire.Number, v Version) []byte {
+	if v == 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(v))
+}
+
+// Nodes that do not know these fields of a digest pass it on whatever they hold, so no content may make the digest malformed. The
+// generated decoder would refuse another wire type, and is therefore not used for them.
+const (
+	digestLineage   protowire.Number = 14
+	digestRewritten protowire.Number = 16
+	digestLowered   protowire.Number = 17
+)
+
+// versionIn returns the last varint with that number in a well-formed digest, or 0.
+func versionIn(digest []byte, field protowire.Number) (version Version) {
+	for len(digest) > 0 {
+		number, kind, size := protowire.ConsumeField(digest)
+		if number == field && kind == protowire.VarintType {
+			_, _, tag := protowire.ConsumeTag(digest)
+			value, _ := protowire.ConsumeVarint(digest[tag:])
+			version = Version(value)
+		}
+		digest = digest[size:]
+	}
+	return version
+}
 
 // lineageIn returns the lineage of a well-formed digest.
 func lineageIn(digest []byte) (l Lineage) {
@@ -77,7 +101,7 @@ func UnmarshalDigest(b []byte) (Digest, error) {
 		Generation: Generation(m.Generation), Version: Version(m.Version), Floor: Version(m.Floor),
 		Entries: m.Entries, Bytes: m.Bytes, Status: Status(m.Status), BeatT0: m.BeatT0, BeatLength: m.BeatLength,
 		BeatInterval: time.Duration(m.BeatInterval) * time.Millisecond, BeatStrands: Anchors(m.BeatStrands),
-		Lineage: lineageIn(b),
+		Lineage: lineageIn(b), Rewritten: versionIn(b, digestRewritten), Lowered: versionIn(b, digestLowered),
 	}
 	if m.Status < 0 || m.Status > pb.Status(Leaving) {
 		return Digest{}, fmt.Errorf("%w: status %d", ErrMalformed, m.Status)

@@ -63,12 +63,17 @@ func validDigests() []vector {
 	largest.Generation, largest.Version, largest.Floor, largest.BeatT0 = math.MaxUint64, math.MaxUint64, math.MaxUint64, math.MaxUint64
 	largest.Entries, largest.Bytes, largest.BeatInterval = wire.MaxEntries, wire.MaxBytes, wire.MaxBeatInterval
 
+	rewritten := filled
+	rewritten.Rewritten, rewritten.Lowered = 290, 12
 	unknown := slowDigest(&filled).uint(15, 1).sub(100, []byte("later"))
 	return []vector{
 		valid("digest-empty-state", "No entries: the root is 32 zero bytes, written out.", emptyDigest()),
 		valid("digest-filled", "Three entries, ordinary topic.", filled),
 		valid("digest-members", "All fields, as on members, of an owner that leaves.", memberDigest()),
 		valid("digest-largest", "Every integer at its top.", largest),
+		valid("digest-rewritten", "The fields by which a replica tells a fork from a successor.", rewritten),
+		vec("digest", "digest-rewritten-other-wire-type", "Fields 16 and 17 are skipped unless they are varints.",
+			slowDigest(&filled).fixed64(16, 290).sub(17, []byte("later"))).foreign().holds(expect{Digest: digestOf(&filled)}),
 		vec("digest", "digest-unknown-fields", "Fields of a later version are skipped; they stay in the signed bytes.", unknown).
 			foreign().holds(expect{Digest: digestOf(&filled)}),
 		vec("digest", "digest-unknown-group", "A group, long out of use, is an unknown field like any other.",

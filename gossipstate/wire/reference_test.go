@@ -197,7 +197,7 @@ func slowDigest(d *wire.Digest) message {
 	if d.BeatStrands != "" {
 		m = m.bytes(13, []byte(d.BeatStrands))
 	}
-	return m
+	return m.uint(16, uint64(d.Rewritten)).uint(17, uint64(d.Lowered))
 }
 
 func slowSigned(s *wire.SignedDigest) message {

@@ -39,6 +39,8 @@ type digestJSON struct {
 	BeatIntervalMS int64  `json:"beat_interval_ms,omitempty"`
 	BeatLength     uint32 `json:"beat_length,omitempty"`
 	BeatStrands    string `json:"beat_strands,omitempty"`
+	Rewritten      uint64 `json:"rewritten,string,omitempty"`
+	Lowered        uint64 `json:"lowered,string,omitempty"`
 }
 
 type signedJSON struct {
@@ -203,6 +205,7 @@ func hexOf(b []byte) string { return hex.EncodeToString(b) }
 
 func digestOf(d *wire.Digest) *digestJSON {
 	j := &digestJSON{
+		Rewritten: uint64(d.Rewritten), Lowered: uint64(d.Lowered),
 		Owner: hexOf(d.Owner[:]), Generation: uint64(d.Generation), Version: uint64(d.Version), Floor: uint64(d.Floor),
 		Root: hexOf(d.Root[:]), Entries: d.Entries, Bytes: d.Bytes, Status: d.Status.String(),
 		BeatT0: d.BeatT0, BeatIntervalMS: d.BeatInterval.Milliseconds(), BeatLength: d.BeatLength,

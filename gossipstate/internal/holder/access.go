@@ -271,6 +271,7 @@ func (h *Holder) RefusedBy(by wire.ID, versions *[]wire.Want) {
 	case h.Reads():
 		h.LoseSource(by)
 		h.setRefused(!h.reader.HasSource())
+	case h.isOfAnotherNetwork(by, versions):
 	case h.randomLink(servesAsAuthority) != nil:
 	case holdsNewerList(list, h.Members().State, by, versions):
 		h.setRefused(true)
@@ -278,6 +279,20 @@ func (h *Holder) RefusedBy(by wire.ID, versions *[]wire.Want) {
 	case h.randomLink(serves) == nil:
 		h.setRefused(true)
 	}
+}
+
+// isOfAnotherNetwork reports whether only the access list connects p with this network: p has never been here, and has the list
+// of none of the configured authorities. A list that is restored from a backup names the members of the original network, which
+// may still be running.
+func (h *Holder) isOfAnotherNetwork(p wire.ID, versions *[]wire.Want) bool {
+	isConfigured := func(id wire.ID) bool { return slices.Contains(h.cfg.Authorities, id) }
+	switch {
+	case !h.access.list.Held(), isConfigured(p), h.IsMember(p):
+		return false
+	case versions == nil:
+		return isConfigured(h.Self) // p has not shown its authorities, but none of them can remove this node
+	}
+	return !slices.ContainsFunc(*versions, func(w wire.Want) bool { return isConfigured(w.Owner) })
 }
 
 // syncEndsRefusal reports whether a successful sync with peer shows that this node is admitted. After a refusal under a

@@ -52,6 +52,9 @@ func (h *Holder) ReceiveBeats(l *Link, s *membership.Stream, f *wire.BeatFrame, 
 		_, _, _ = h.Receive(h.Members(), announced, a, now)
 	}
 	transitions, unknown, err := h.Engine.Receive(s, f, now)
+	for _, topic := range s.EqualTopics {
+		h.noteAgrees(l.Owner, topic)
+	}
 	h.Transitions(transitions)
 	for _, beat := range unknown {
 		if owner, ok := h.Life.ProvenAlive(beat, now); ok {

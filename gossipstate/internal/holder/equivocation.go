@@ -20,7 +20,7 @@ func (h *Holder) noteEquivocation(tt *Topic, owner gossipstate.ID, e *gossipstat
 		return
 	}
 	h.count(countEquivocation, "proved")
-	h.driver.Log(Error, "a member has signed two different states under one version; keeping the one with the larger root",
+	h.driver.Log(Error, "a member has signed two different states under one version; it was reverted, or its key was copied",
 		"peer", h.env.Name(owner), "name", h.NameOf(owner), "topic", tt.Name)
 	h.Disk.Note(store.Note{Owner: owner, Topic: tt.Name, Proof: &store.Proof{e.Loser, e.Winner}})
 	if evicted != (gossipstate.ID{}) {
@@ -39,18 +39,25 @@ func (v *View) Flagged(owner gossipstate.ID) bool {
 	return false
 }
 
-// expireEvidence drops the proofs against owners that are not held, dormant or in quarantine.
+// expireEvidence drops the proofs that no longer matter.
 func (h *Holder) expireEvidence() {
 	for _, tt := range h.all {
 		for _, owner := range tt.Evidence.Owners() {
-			_, _, held := h.Members().State.Digest(owner)
-			if held || h.Life.Remembers(owner) {
+			if isKnown := h.IsMember(owner) || h.Life.Remembers(owner); isKnown && !tt.hasLeftFork(owner) {
 				continue
 			}
 			tt.Evidence.Remove(owner)
 			h.Disk.Note(store.Note{Owner: owner, Topic: tt.Name, Drop: true})
 		}
 	}
+}
+
+// hasLeftFork reports whether owner has taken a later generation than that of the proof against it, as it does after a revert.
+func (tt *Topic) hasLeftFork(owner gossipstate.ID) bool {
+	proof, _ := tt.Evidence.Get(owner)
+	forked, _ := wire.UnmarshalDigest(proof.Winner.Digest) // it has been verified
+	held, _ := tt.State.Item(owner)
+	return held.Generation > forked.Generation
 }
 
 // compactEvidence copies the proofs. Those of a flood arrive one by one, and each would keep otherwise empty pages of memory in use.

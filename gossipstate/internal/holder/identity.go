@@ -7,6 +7,7 @@
 package holder
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -185,15 +186,18 @@ func heldGeneration(topics map[string]*Topic) gossipstate.Generation {
 //
 //   - Usually the update is an echo of a state that this node has, and is dropped.
 //   - An update of this generation or a later one comes from another process with this key, or from before this node lost its
-//     store. The node then raises its generation, or stops writing: see moveAbove.
+//     store or was reverted. The node then raises its generation, or stops writing: see moveAbove.
 //   - An update with writes that this node has lost is recovered. If the node has no state on the topic, it takes the update as
 //     its state. Otherwise it merges the two.
 func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, signed, ok := tt.State.Digest(h.Self)
 	forked := ok && gossipstate.Contradict(d, &held)
-	isIncluded := ok && d.Compare(&held) <= 0 && !tt.Lacks(d.Generation, d.Version)
-	if isEcho := isIncluded && !forked; isEcho || h.Me.Conflict {
+	isIncluded := ok && d.Compare(&held) <= 0 && !forked
+	if isIncluded && !h.Me.Conflict && h.mayBeLost(tt, d, a.From) {
+		return h.collectLost(tt, v, a, now)
+	}
+	if isIncluded || h.Me.Conflict {
 		h.count(countDropped, "stale")
 		return gossipstate.Stale, nil
 	}
@@ -201,10 +205,8 @@ func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Tim
 		proof := gossipstate.NewEquivocation(signed, v.Update().Signed, held.Root, d.Root)
 		h.noteEquivocation(tt, h.Self, &proof)
 	}
-	if d.Generation >= h.Me.Generation {
-		if err := h.moveAbove(tt, d, now); err != nil {
-			return gossipstate.Stale, err
-		}
+	if err := h.moveAbove(tt, d, now); err != nil {
+		return gossipstate.Stale, err
 	}
 	outcome := gossipstate.Stale
 	if !ok {
@@ -219,44 +221,66 @@ func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Tim
 	if outcome == gossipstate.Staged {
 		return outcome, nil // more parts follow
 	}
-	if !tt.Lacks(d.Generation, d.Version) {
+	if mayMerge := forked && held.Lineage != ""; !mayMerge && !tt.Lacks(d.Generation, d.Version) {
 		return outcome, nil
 	}
 	return h.collectLost(tt, v, a, now)
 }
 
-// moveAbove takes a generation above that of d. Two running processes with one key would outbid each other for ever, so
-// policy.Self.MayMoveAbove lets only one of them do so. The other stops writing.
+// moveAbove takes a generation above that of d, unless this process has one already. Two running processes with one key would
+// outbid each other for ever, so policy.Self.MoveAbove makes one of them stop writing.
 func (h *Holder) moveAbove(tt *Topic, d *gossipstate.Digest, now time.Time) error {
+	if d.Generation < h.Me.Generation {
+		return nil
+	}
 	h.count(countDropped, "own_newer")
-	if !h.Me.MayMoveAbove(d.Generation) || h.raiseGeneration(d.Generation) != nil {
+	before := h.Me.Self
+	next, ok := h.Me.MoveAbove(d.Generation, h.freshGeneration(d, now), now)
+	if !ok || next <= d.Generation {
 		h.Me.Conflict = true
 		h.count(countIdentity, "stopped")
 		h.driver.Log(Error, "another process uses this identity: this node has stopped writing", "topic", tt.Name, "generation", d.Generation)
 		return ErrIdentityConflict
 	}
-	h.Me.Moved = true
+	if err := h.raiseGeneration(next - 1); err != nil {
+		h.Me.Self = before
+		return fmt.Errorf("%w: %w", ErrNotStored, err) // the peer sends its copy again
+	}
 	h.count(countIdentity, "moved")
-	h.driver.Log(Error, "another process has signed with this identity, or this node lost its store and its clock went back: taking a higher generation",
-		"topic", tt.Name, "generation", d.Generation)
+	level, cause := Warn, "this node was reverted, or lost its store while its clock went back"
+	if h.Me.Contested {
+		level, cause = Error, "another process has signed with this identity"
+	}
+	h.driver.Log(level, cause+": taking a higher generation", "topic", tt.Name, "generation", d.Generation)
 	h.renewChain(now) // the chain is bound to the generation
 	return nil
+}
+
+// freshGeneration returns a generation above d's successor that no other process is likely to choose. A reverted machine may
+// repeat its random numbers, so the time and d count too. The result wraps around if the generations are exhausted.
+func (h *Holder) freshGeneration(d *gossipstate.Digest, now time.Time) gossipstate.Generation {
+	wall := h.env.Wall(now)
+	step := uint16(h.rng.Uint64() ^ uint64(wall.UnixNano()) ^ binary.BigEndian.Uint64(d.Root[:]))
+	return max(d.Generation, gossipstate.Generation(max(wall.Unix(), 0))<<16) + 2 + gossipstate.Generation(step)
 }
 
 // maxClaimedLead bounds how far a peer's unsigned claim can raise the generation, so that no peer can exhaust it.
 // Generations follow the wall clock, and this many are 136 years.
 const maxClaimedLead = 1 << 48
 
-// exceedForgotten raises this node's generation above g, at which a peer claims to have forgotten it. That peer rejects
-// all lower generations, so a node that has lost its store and whose clock is behind could otherwise never rejoin.
-func (h *Holder) exceedForgotten(g gossipstate.Generation, now time.Time) {
+// exceedDropped raises this node's generation if a peer claims to have dropped a later state of it than it has. That peer rejects
+// the versions up to that one, or takes their writes for obsolete. The node has then been reverted, or has lost its store while
+// its clock went back.
+func (h *Holder) exceedDropped(tt *Topic, g gossipstate.Generation, v gossipstate.Version, now time.Time) {
+	own, _ := tt.State.Item(h.Self)
 	switch {
-	case g <= h.Me.Generation, g-h.Me.Generation > maxClaimedLead:
+	case g < h.Me.Generation, g-h.Me.Generation > maxClaimedLead:
+	case g == h.Me.Generation && v <= own.Version:
 	case !h.Me.Published:
 		_ = h.startAbove(g) // the next hello repeats the claim
-	case h.Me.Moved: // the claim is unsigned, so a peer could repeat it for ever
-	case h.Me.MayMoveAbove(g) && h.raiseGeneration(g) == nil:
-		h.Me.Moved = true
+	case h.Me.Conflict, h.Me.JustMoved(now): // the claim is unsigned, so a peer could repeat it for ever
+	case h.raiseGeneration(h.freshGeneration(&wire.Digest{Generation: g}, now)) == nil:
+		h.Me.NoteMove(now)
 		h.renewChain(now)
 		_ = h.renew(now) // an error also fails the next write
 	}

@@ -164,7 +164,7 @@ func (h *Holder) PullsDue(now time.Time) (due []Pull) {
 	for _, a := range h.pulls.Due(v) {
 		want := h.topics[a.Topic].wantOf(a.Owner, a.From)
 		if a.Snapshot {
-			want.Generation, want.Version = 0, 0
+			want.Version = 0 // with a generation, that tells the owner of a possible fork
 		}
 		due = append(due, Pull{a, want})
 	}

@@ -1,6 +1,6 @@
-// This file is the owner's side of recovery. A node that started on an older, empty or damaged store learns from a peer's want that
-// the peer holds a state which its own does not include. It then sends that peer nothing of its own, fetches the peer's copy, merges
-// it and signs the result. recovery_peer.go is the peer's side.
+// This file is the owner's side of recovery. A node that started on an older, empty or damaged store, or was reverted while it ran,
+// learns from a peer's want that the peer holds a state which its own does not include. It then fetches the peer's copy, merges it
+// and signs the result. recovery_peer.go is the peer's side.
 
 package holder
 
@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -78,7 +79,13 @@ func (tt *Topic) Lacks(generation gossipstate.Generation, version gossipstate.Ve
 // withholds reports whether p's want must stay unanswered because p holds writes that this node has lost, and fetches those. A peer
 // that does not know lineages would replace them with the answer.
 func (h *Holder) withholds(tt *Topic, want wire.Want, p gossipstate.ID) bool {
-	if want.Owner != h.Self || !tt.Lacks(want.Generation, want.Version) {
+	if want.Owner != h.Self {
+		return false
+	}
+	if reportsFork(want) {
+		h.checkFork(tt, p)
+	}
+	if !tt.Lacks(want.Generation, want.Version) {
 		return false
 	}
 	if !tt.lost.Has(want.Generation, want.Version) {
@@ -88,6 +95,39 @@ func (h *Holder) withholds(tt *Topic, want wire.Want, p gossipstate.ID) bool {
 		h.fetchOwn(tt, p)
 	}
 	return true
+}
+
+// reportsFork reports whether the sender of want holds a copy, but cannot continue it by a delta.
+func reportsFork(want wire.Want) bool { return want.Generation != 0 && want.Version == 0 }
+
+// checkFork follows p's report that two states of this node do not fit together. p holds one of them. If that is this node's own
+// branch, only other holders have the lost one, and they ignore this node's lower versions. So it syncs with some of them too.
+func (h *Holder) checkFork(tt *Topic, p gossipstate.ID) {
+	if !h.keepsLineage(tt.Name) {
+		return
+	}
+	h.fetchOwn(tt, p)
+	if h.Established(p) {
+		now := h.env.Now()
+		h.fetchFrom(h.LiveHolders(tt.Name, now), now)
+	}
+}
+
+// mayBeLost reports whether the state under d, which is not newer than this node's own, may have writes that this node lacks.
+// Only the entries show a fork, so every copy that this node has asked for is examined.
+func (h *Holder) mayBeLost(tt *Topic, d *gossipstate.Digest, from gossipstate.ID) bool {
+	return tt.Lacks(d.Generation, d.Version) || h.recovery.fetches[fetchKey{tt.Name, from}]
+}
+
+// isRecovering reports whether a state of this node on tt is being fetched from a peer, or waits to be merged.
+func (h *Holder) isRecovering(tt *Topic) bool {
+	for key := range h.recovery.fetches {
+		if key.topic == tt.Name {
+			return true
+		}
+	}
+	_, waiting := tt.lost.Next(tt.State)
+	return waiting
 }
 
 // pruneMissing forgets the missing states that have arrived, or whose holders have disconnected or only read.
@@ -171,9 +211,8 @@ func (h *Holder) mergeLost(tt *Topic, now time.Time) error {
 		return nil
 	}
 	for {
-		own, _, _ := tt.State.Digest(h.Self)
-		lost := tt.lost.Next(&own)
-		if lost == nil {
+		lost, waiting := tt.lost.Next(tt.State)
+		if !waiting {
 			delete(h.recovery.blocked, tt.Name)
 			return nil
 		}
@@ -189,13 +228,15 @@ func (h *Holder) mergeLost(tt *Topic, now time.Time) error {
 	}
 }
 
-func (h *Holder) merge(tt *Topic, lost *gossipstate.State, now time.Time) error {
-	if err := h.SignSalvaged(tt, now); err != nil {
+func (h *Holder) merge(tt *Topic, lost recovery.Returned, now time.Time) error {
+	if err := h.moveAbove(tt, &lost.Digest, now); err != nil {
 		return err
 	}
-	started := slices.MinFunc([]time.Time{h.beganWall, h.env.Wall(h.began)}, time.Time.Compare)
-	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), lost, h.env.Sign,
-		started, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
+	if err := errors.Join(h.renew(now), h.SignSalvaged(tt, now)); err != nil {
+		return err
+	}
+	returned := gossipstate.Lost{State: lost.State, Held: tt.own.heldBy[lost.From], Own: tt.own.generations}
+	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), returned, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
 	if err != nil {
 		return err
 	}
@@ -208,13 +249,17 @@ func (h *Holder) merge(tt *Topic, lost *gossipstate.State, now time.Time) error 
 	if err != nil {
 		return err
 	}
-	if repair := broadcast.BranchOf(tt.State, h.Self, agreed).Repair(ours, broadcast.BranchOf(lost, h.Self, agreed)); len(repair) > 0 {
+	if repair := broadcast.BranchOf(tt.State, h.Self, agreed).Repair(ours, broadcast.BranchOf(lost.State, h.Self, agreed)); len(repair) > 0 {
 		if _, err = h.Commit(tt, repair, now); err != nil {
 			_, err = h.Commit(tt, repair[:1], now) // the head alone reports a gap
 		}
 		if err != nil {
 			h.driver.Log(Warn, "cannot restore the events that this node had lost", "topic", tt.Name, "error", err)
 		}
+	}
+	tt.Merged = pending.Digest().Version
+	if recovered.Reverted {
+		h.rollback.noteRevert(slices.Contains(tt.own.generations, lost.Digest.Generation))
 	}
 	h.logRecovered(tt, recovered)
 	_ = h.CommitDecided(h.Life.Expiry(tt.Name, now), now) // the engine repeats it
@@ -264,6 +309,7 @@ func (h *Holder) maintainRecovery(now time.Time) {
 	for _, key := range slices.SortedFunc(maps.Keys(h.recovery.missing), fetchKey.compare) {
 		h.fetchOwn(h.topics[key.topic], key.peer)
 	}
+	h.rollback.decideRevert(&h.Me.Self, now)
 	h.announceHolds(now)
 	h.visitHolders(now)
 	h.releaseRumors(now)

@@ -1,6 +1,6 @@
 // This file holds the peer's side of recovery; recovery.go holds the owner's. A replica that holds writes which their owner has lost
 // refuses the owner's newer digests and pulls from the owner itself. The request names the version that the replica holds, so the owner
-// fetches that version and merges it.
+// fetches that version and merges it. After a fork the owner has that version too, so the request names version 0 instead.
 
 package holder
 
@@ -25,7 +25,9 @@ func (h *Holder) scheduleRecovery(tt *Topic, d *gossipstate.Digest, now time.Tim
 	if h.cfg.ReadsOnly {
 		return // its next sync shows whether its member has those writes: see discardDiverged
 	}
-	if h.requestPull(tt, d.Owner, d.Owner, now) && h.pulls.Diverged(tt.Key(d.Owner), d, now) {
+	held, _ := tt.State.Item(d.Owner)
+	key, forked := tt.Key(d.Owner), gossipstate.Includes(d, held.Generation, held.Version)
+	if h.pulls.Request(h.PolicyView(now), key, d.Owner, now) && h.pulls.Diverged(key, d, forked, now) {
 		h.driver.Log(Debug, "a member has lost writes that this node holds; handing them back", "peer", h.env.Name(d.Owner), "topic", tt.Name)
 	}
 }

@@ -60,7 +60,31 @@ func (s *Sync) TakeReport(topic string, f *wire.SyncFrame) (more bool, err error
 
 // AnswerReview returns the responder's report.
 func (s *Sync) AnswerReview(topic string) []*wire.SyncFrame {
-	return reportFrames(topic, s.h.Life.Answer(topic, s.peer, s.report, s.h.env.Now()))
+	report := s.h.Life.Answer(topic, s.peer, s.report, s.h.env.Now())
+	if s.mayBeForked(topic) {
+		report.MarkPartial()
+	}
+	return reportFrames(topic, report)
+}
+
+func (s *Sync) noteMisfit(topic string) {
+	if !slices.Contains(s.misfits, topic) {
+		s.misfits = append(s.misfits, topic)
+	}
+}
+
+// mayBeForked reports whether the two sides may hold different states of an owner under one version. A report names only
+// versions, so it then does not show that either side has all writes of the other.
+func (s *Sync) mayBeForked(topic string) bool {
+	tt := s.h.topics[topic]
+	isPeers := func(item wire.Item) bool { return item.Owner == s.peer }
+	switch {
+	case slices.Contains(s.misfits, topic), s.h.pulls.Misfits(tt.Key(s.peer)):
+		return true
+	case slices.ContainsFunc(s.h.Life.Refused(topic), isPeers): // it was refused before it could be compared
+		return true
+	}
+	return s.h.isRecovering(tt)
 }
 
 // ReviewWants returns the requests for what the peer has received since the sync began.
@@ -79,6 +103,13 @@ func (s *Sync) ReviewWants(topic string) (wants []wire.Want) {
 // EndReview passes the peer's report on.
 func (s *Sync) EndReview(topic string) {
 	now := s.h.env.Now()
+	if s.mayBeForked(topic) {
+		s.report.MarkPartial()
+	}
+	if !s.h.Access().ReadOnly(s.peer) {
+		generation, version := s.report.NewestMark(s.h.Self)
+		s.h.exceedDropped(s.h.topics[topic], generation, version, now)
+	}
 	s.h.Life.Reviewed(topic, s.peer, s.report, now)
 	s.h.runLifetime(now)
 	s.h.DecideContact(now)

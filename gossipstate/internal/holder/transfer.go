@@ -4,6 +4,7 @@ package holder
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -169,6 +170,9 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted
 	if h.cfg.ReadsOnly && h.discardDiverged(u.Topic, u.Update.Digest.Owner, err, now) {
 		outcome, _, err = h.Receive(h.topics[u.Topic], v, a, now)
+	}
+	if errors.Is(err, gossipstate.ErrRootMismatch) || errors.Is(err, gossipstate.ErrDiverged) {
+		s.noteMisfit(u.Topic)
 	}
 	if err == nil && outcome == gossipstate.Stale {
 		s.noteUnwanted(u.Topic, &u.Update.Digest)

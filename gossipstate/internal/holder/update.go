@@ -101,7 +101,7 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 	h.noteEquivocation(tt, owner, result.Equivocation)
 	diverged := errors.Is(err, gossipstate.ErrDiverged)
 	switch {
-	case owner == h.Self && (diverged || err == nil && result.Outcome == gossipstate.Stale && tt.Lacks(u.Digest.Generation, u.Digest.Version)):
+	case owner == h.Self && (diverged || err == nil && result.Outcome == gossipstate.Stale && h.mayBeLost(tt, &u.Digest, a.From)):
 		outcome, err = h.collectLost(tt, v, a, now)
 		return outcome, false, err
 	case diverged:
@@ -113,7 +113,11 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
 		h.count(countDropped, "root_mismatch")
-		h.requestPull(tt, owner, a.From, now)
+		if a.Cause == CauseSync { // even for a flagged owner, because further syncs would only repeat the delta
+			h.pulls.Request(h.PolicyView(now), tt.Key(owner), a.From, now)
+		} else {
+			h.requestPull(tt, owner, a.From, now)
+		}
 		h.pulls.Mismatch(tt.Key(owner))
 		return 0, false, err
 	case err != nil:
@@ -288,6 +292,8 @@ func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Re
 	remote := a.From != gossipstate.ID{}
 	if remote {
 		h.Disk.Changed(tt.Name, owner, result)
+	} else if owner == h.Self && digest.Generation == h.Me.Generation {
+		tt.own.add(digest.Item())
 	}
 	h.Life.Applied(tt.Name, owner, result, a.forLifetime(), now)
 	if tt.Name == wire.Members {

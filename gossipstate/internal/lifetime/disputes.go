@@ -1,7 +1,6 @@
 package lifetime
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -11,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file covers the three cases in which a node cannot refuse a copy whose write may be obsolete. The node accepts
+// This file covers the two cases in which a node cannot refuse a copy whose write may be obsolete. The node accepts
 // the copy and opens a dispute: it pins what it showed until the write is withdrawn, beaten or confirmed.
 //
 // The evidence may still be on its way (unchecked):
@@ -26,15 +25,6 @@ import (
 //
 //  1. Node A recovers lost writes from a peer. One of them is a value that A knows to have been replaced.
 //  2. A pins what it showed under that key, and withdraws the recovered write.
-//
-// A recovery may have raised the write's clock (raised):
-//
-//  1. Node A writes k on a new disk, and B overwrites it.
-//  2. A recovers its earlier write of k, and raises the clock of the new one above it. That write now beats B's.
-//  3. Each node pins B's write, and B signs it again with a still higher clock.
-//
-// If A's earlier write has reached a node before step 2, it may already hide B's write there. The node then pins that
-// earlier write instead, and B still signs its own again.
 
 // dispute names a write that must not replace a pin although it beats it. The zero value names none.
 type dispute struct {
@@ -48,7 +38,6 @@ type ground uint8
 
 const (
 	ownObsolete ground = iota + 1 // this node has recovered the write, and withdraws it
-	raised                        // the write had been overwritten before its clock was raised
 	unchecked                     // the write is older than the pin, and a peer may know that it is obsolete
 )
 
@@ -95,8 +84,6 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 		r := gossipstate.Record{Owner: owner, Entry: &u.Entries[i]}
 		switch {
 		case !gossipstate.Shared(t.name, r.Entry.Key), !t.permits(r.Owner, r.Entry.Key):
-		case t.isRaised(r):
-			t.pinAgainst(r, dispute{ground: raised})
 		case t.isOwnObsolete(r, &u.Digest):
 			t.pinAgainst(r, dispute{ground: ownObsolete})
 		case justSigned && !writeOf(r).Copy: // it is a new write
@@ -106,74 +93,6 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 			}
 		}
 	}
-}
-
-// isRaised reports whether r would replace a newer write only because its clock has been raised.
-func (t *topic) isRaised(r gossipstate.Record) bool { return t.overtakenBy(r).Entry != nil }
-
-// overtakenBy returns the newer write that r would replace only because its clock has been raised, or the zero Record.
-func (t *topic) overtakenBy(r gossipstate.Record) gossipstate.Record {
-	first, wasRaised := writeOf(r).BeforeRaise()
-	if !wasRaised {
-		return gossipstate.Record{}
-	}
-	shown := t.state.Get(r.Entry.Key)
-	switch {
-	case shown.Entry == nil, !succeeds(r, shown):
-		return gossipstate.Record{}
-	case overwrites(shown, first):
-		return shown
-	case shown.Author() != r.Author():
-		return gossipstate.Record{} // the writes that shown hides have lost to a third node, whatever r's clock is
-	}
-	// shown is the lost write that r replaces, so it no longer hides anything.
-	others := slices.DeleteFunc(t.state.Writers(r.Entry.Key), func(o gossipstate.Record) bool { return o.Author() == r.Author() })
-	if len(others) == 0 {
-		return gossipstate.Record{}
-	}
-	if best := slices.MaxFunc(others, mergeOrder); succeeds(r, best) && overwrites(best, first) {
-		return best
-	}
-	return gossipstate.Record{}
-}
-
-// overwrites reports whether r beats the write first, and was made after it.
-func overwrites(r gossipstate.Record, first origin.Write) bool {
-	if writeOf(r).CompareOrigin(first) <= 0 {
-		return false
-	}
-	// Equal times are possible: a node whose clock is behind gives its write the time of the write that it replaces.
-	w, _ := writeOf(r).BeforeRaise()
-	return cmp.Or(cmp.Compare(w.Time(), first.Time()), w.CompareOrigin(first)) > 0
-}
-
-// resumeDisputes reopens the disputes about raised writes after a start. Disputes are not stored, but these can be
-// derived from the entries.
-func (t *topic) resumeDisputes() {
-	for p := range t.pins.active.sorted() {
-		if r := t.state.Latest(p.Entry.Key); r.Entry != nil && t.isRaised(r) {
-			t.pinAgainst(r, dispute{ground: raised})
-		}
-	}
-}
-
-// raiseOwn returns mutations that sign this node's writes again, above the raised writes that would beat them.
-func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
-	for _, p := range t.pins.active.where(pin.hasDispute) {
-		if p.dispute.ground != raised || !t.mayWrite(p.Entry.Key) {
-			continue
-		}
-		for _, r := range t.disputed(p) {
-			newer := t.overtakenBy(r)
-			if newer.Owner != t.cfg.Self {
-				continue
-			}
-			m := backupRewrite(newer.Entry, r.Entry.Clock+1)
-			m.Delete, m.Ext = !newer.Live(), writeOf(newer).MarkRaised()
-			mutations = append(mutations, m)
-		}
-	}
-	return mutations
 }
 
 func (t *topic) isOwnObsolete(r gossipstate.Record, d *wire.Digest) bool {

@@ -18,7 +18,7 @@ import (
 // A mark and a write match exactly if they name the same generation. A lineage lists only recent generations, so the
 // match can also be inexact. The omitted generations may hide a lost disk, after which the owner has used its versions
 // again. An inexact match therefore counts only if the copy can have had the write: a key leaves a copy only when the
-// floor passes it.
+// floor passes it. The same test is applied to an exact match, because a reverted process uses its versions again too.
 
 // mark records that a node has received an owner's commits of one generation, up to a version.
 type mark struct {
@@ -88,7 +88,7 @@ func (m *mark) covers(w *sourced) bool {
 	case m.AndEarlier && s.Generation <= m.Generation:
 		return m.mayHaveHad(w)
 	case s.Generation == m.Generation:
-		return true
+		return m.Keys == 0 || m.mayHaveHad(w) // without a filter, nothing can show a fork
 	case s.Generation < m.Generation, s.Trimmed == 0, s.Trimmed < m.Generation:
 		return false
 	}

@@ -116,6 +116,8 @@ func (t *topic) isObsolete(w *sourced) bool {
 	switch {
 	case arriving.Ending() == origin.Freed:
 		return false
+	case isSameValue(w.Record, shown): // a recovery has given it a later time, to win a tie
+		return false
 	case !t.wouldReplace(w.Record, shown) && !t.mayOutlast(w.Record, shown):
 		return false
 	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
@@ -127,6 +129,11 @@ func (t *topic) isObsolete(w *sourced) bool {
 		return false
 	}
 	return !t.holdsUnshown(w.Record)
+}
+
+// isSameValue reports whether a and b are values of one write, whatever time they rank by.
+func isSameValue(a, b gossipstate.Record) bool {
+	return a.Live() && b.Live() && writeOf(a).SameOrigin(writeOf(b)) && a.Entry.Written == b.Entry.Written
 }
 
 // precedesHidden reports whether w may have been replaced only by a value that a write rule hides. Such a value

@@ -293,6 +293,8 @@ func (t *topic) unpin(p pin, cause Cause) {
 // endDeleted ends a pin whose key has been deleted. A tombstone takes its place for as long as it hides an older value.
 func (t *topic) endDeleted(p pin) {
 	switch {
+	case t.hasLostTie(p):
+		t.unpin(p, Synced)
 	case !t.hidesOlder(p.Record):
 		p.deleted, t.pins.changed = true, true // the store may still have p or an older value
 		t.unpin(p, Synced)
@@ -300,6 +302,12 @@ func (t *topic) endDeleted(p pin) {
 		p.Record, p.kind, p.since = t.tombstoneOf(p.Record), orphaned, t.now
 		t.setPin(p, Synced)
 	}
+}
+
+// hasLostTie reports whether the value p has given way to one that its author wrote with the same clock on another disk.
+func (t *topic) hasLostTie(p pin) bool {
+	rival := t.state.Latest(p.Entry.Key)
+	return p.Live() && rival.Live() && writeOf(rival).SameOrigin(writeOf(p.Record)) && !isSameValue(rival, p.Record)
 }
 
 // endPin removes a pin. The pin stays in the store until everything that this node now holds is stored.

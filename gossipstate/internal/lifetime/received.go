@@ -188,7 +188,8 @@ func (t *topic) received(w *sourced) evidence {
 // covered is like received, without the exceptions.
 func (t *topic) covered(w *sourced) evidence {
 	marks := t.receipts.marks[w.source.Owner]
-	if d, _, held := t.state.Digest(w.source.Owner); held {
+	isOfAnotherBranch := w.Entry != nil && t.state.NeverHad(w.source, w.Record)
+	if d, _, held := t.state.Digest(w.source.Owner); held && !isOfAnotherBranch {
 		marks = append(marksOfHeld(&d, w.Entry != nil && t.accountsFor(d.Owner, w.Record)), marks...)
 	}
 	return coveredBy(marks, w)

@@ -57,9 +57,6 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	t.droppedTime.value, _ = binary.Uvarint(dropped)
 	errClock := t.loadDroppedClocks(read)
 	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
-	if e.cfg.KeepsKeys {
-		t.resumeDisputes()
-	}
 	t.loadOwn()
 	return err
 }

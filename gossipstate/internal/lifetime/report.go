@@ -92,3 +92,16 @@ func takeRows[Row any](b *[]byte, rows *[]Row, limit uint32) error {
 	*b = (*b)[head+size:]
 	return err
 }
+
+// MarkPartial keeps r from closing gaps and ending pins.
+func (r *Report) MarkPartial() { r.partial = true }
+
+// NewestMark returns the newest state of owner that the peer has a mark for, or zeros.
+func (r *Report) NewestMark(owner wire.ID) (generation wire.Generation, version wire.Version) {
+	for _, m := range r.marks {
+		if m.Owner == owner && cmp.Or(cmp.Compare(m.Generation, generation), cmp.Compare(m.Version, version)) > 0 {
+			generation, version = m.Generation, m.Version
+		}
+	}
+	return generation, version
+}

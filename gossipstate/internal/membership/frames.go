@@ -135,7 +135,7 @@ func (e *Engine) Accept(s *Stream, f *wire.BeatFrame, announced *wire.Verified, 
 // An error means that the neighbour has forged its own beat, and the driver must end the stream. A relayed beat that fails verification
 // is only counted, because the neighbour may hold a different digest of that owner.
 func (e *Engine) Receive(s *Stream, f *wire.BeatFrame, now time.Time) (all []liveness.Transition, unknown []wire.Beat, err error) {
-	e.dirty = true
+	e.dirty, s.EqualTopics = true, s.EqualTopics[:0]
 	s.talk.Lacking(f.Unknown, e.me.Chain)
 	if theirs := s.talk.Fingerprints(f); theirs != nil { // the frame carries the neighbour's own beat
 		e.compare(s, theirs, now)
@@ -172,6 +172,7 @@ func (e *Engine) compare(s *Stream, theirs []uint64, now time.Time) {
 		case i < 0:
 			confirms = confirms && s.Link.Omits(topic) // syncs with partners cover the topic
 		case theirs[i] == s.Link.Fingerprint(topic):
+			s.EqualTopics = append(s.EqualTopics, topic)
 		case theirs[i] == 0: // the sender did not know this node's salt yet
 			confirms = false
 		default:

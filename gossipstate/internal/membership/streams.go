@@ -41,6 +41,7 @@ type Stream struct {
 	policy.BeatStream
 	OurTopics   []string // in the order of this node's fingerprints
 	TheirTopics []string // in the order of the neighbour's fingerprints; nil before its hello
+	EqualTopics []string // those whose fingerprints the latest frame has shown to be equal
 
 	talk     liveness.Stream
 	due      time.Time     // of the next beat that the neighbour has not been sent; zero before the first frame

@@ -59,21 +59,23 @@ func (w Write) Time() uint64 {
 	return max(written, raised)
 }
 
-// MarkRaised returns the ext with which the author of w signs it again with a higher clock, if that fits.
-func (w Write) MarkRaised() []byte {
-	if ext := appendField(w.rest, extRaised, uint64(w.Clock)); len(ext)+len(w.entry.ContentType) <= wire.MaxMeta {
-		return ext
+// WithTime returns the ext of w's original with the given Time, if that fits. It names no source.
+func (w Write) WithTime(time uint64) []byte {
+	var ext []byte
+	for rest := w.rest; len(rest) > 0; {
+		number, _, size := protowire.ConsumeField(rest)
+		if size < 0 {
+			return w.rest
+		}
+		if number != extTime {
+			ext = append(ext, rest[:size]...)
+		}
+		rest = rest[size:]
 	}
-	return w.rest
-}
-
-// BeforeRaise returns w with the clock that it was first given, and reports whether that has been raised.
-func (w Write) BeforeRaise() (first Write, raised bool) {
-	clock, raised := varintField(w.rest, extRaised)
-	if raised {
-		w.Clock = wire.Clock(clock)
+	if ext = MarkTime(ext, time); len(ext)+len(w.entry.ContentType) > wire.MaxMeta {
+		return w.rest
 	}
-	return w, raised
+	return ext
 }
 
 // appendField adds a field to a copy of ext, unless ext has it already or has no room.

@@ -18,7 +18,7 @@ const (
 	extEnding    protowire.Number = 3
 	extTime      protowire.Number = 4
 	extSource    protowire.Number = 5
-	extRaised    protowire.Number = 6
+	// Field 6 is reserved.
 
 	originAuthor protowire.Number = 1
 	originClock  protowire.Number = 2

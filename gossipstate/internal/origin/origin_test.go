@@ -74,17 +74,9 @@ func FuzzACopyStandsForItsOriginal(f *testing.F) {
 	})
 }
 
-func TestFirstClockSurvivesFurtherRaisesAndAdoption(t *testing.T) {
+func TestWithTimeReplacesTheTimeAndKeepsOtherFields(t *testing.T) {
 	author := wire.ID(unhex(t, alice))
-	original := Of(author, &wire.Entry{Clock: 3})
-	_, raised := original.BeforeRaise()
-	require.False(t, raised)
-	require.Equal(t, unhex(t, "3003"), original.MarkRaised())
-
-	once := Of(author, &wire.Entry{Clock: 5, Ext: original.MarkRaised()})
-	twice := Of(author, &wire.Entry{Clock: 8, Ext: once.MarkRaised()})
-	adopted := Of(holder, &wire.Entry{Clock: 8, Ext: twice.Ext(Source{})})
-	first, raised := adopted.BeforeRaise()
-	require.True(t, raised)
-	require.True(t, first.SameOrigin(original))
+	original := Of(author, &wire.Entry{Clock: 3, Written: 2, Ext: unhex(t, "20053003")})
+	require.EqualValues(t, 5, original.Time())
+	require.Equal(t, unhex(t, "30032009"), original.WithTime(9))
 }

@@ -33,6 +33,7 @@ type pull struct {
 	running    bool
 	newest     *wire.Digest // the newest digest seen while the copy lags, or nil
 	refused    wire.Item    // a digest that lacks writes which this node holds; zero if there is none
+	forked     bool         // that digest claims to include them, so only a request for the snapshot alerts the owner
 }
 
 func (p *pull) isRecovery() bool { return p.refused.Generation != 0 }
@@ -100,9 +101,16 @@ const snapshotAfter = 2
 // Mismatch records a root mismatch for the pending pull of key. The cause is a fork, or an owner that lost its store.
 func (ps *Pulls) Mismatch(key Key) {
 	if p := ps.byKey[key]; p != nil {
-		p.mismatches++
-		p.refused = wire.Item{} // the owner has merged the writes that it had lost
+		if p.mismatches++; !p.forked { // every delta of a fork is a mismatch
+			p.refused = wire.Item{} // the owner has merged the writes that it had lost
+		}
 	}
+}
+
+// Misfits reports whether a pull of key is pending because an update did not fit the held copy.
+func (ps *Pulls) Misfits(key Key) bool {
+	p := ps.byKey[key]
+	return p != nil && (p.mismatches > 0 || p.forked)
 }
 
 // WantSnapshot makes the pending pull of key ask for the whole copy.
@@ -114,8 +122,8 @@ func (ps *Pulls) WantSnapshot(key Key) {
 
 // Diverged records that d was refused because it lacks writes that this node holds. The pending pull of key then goes to the owner
 // itself, which learns from the request what it has lost. Diverged reports whether d comes from a new process of the owner, in
-// which case the attempts start over.
-func (ps *Pulls) Diverged(key Key, d *wire.Digest, now time.Time) (restarted bool) {
+// which case the attempts start over. forked is whether d claims to include those writes.
+func (ps *Pulls) Diverged(key Key, d *wire.Digest, forked bool, now time.Time) (restarted bool) {
 	p := ps.byKey[key]
 	if p == nil {
 		return false
@@ -123,16 +131,17 @@ func (ps *Pulls) Diverged(key Key, d *wire.Digest, now time.Time) (restarted boo
 	if restarted = p.refused.Generation < d.Generation; restarted {
 		p.due, p.backoff, p.tries = now, PullBackoffMin/2, 0
 	}
-	p.refused, p.mismatches = d.Item(), 0
+	p.refused, p.forked, p.mismatches = d.Item(), forked, 0
 	return restarted
 }
 
 // Refused returns the refused digests on topic that a sync with peer should not ask for, because the peer would send them again
-// in every sync. A digest of the peer itself is not included: asking for it tells the peer what it has lost.
+// in every sync. A digest of the peer itself is not included: asking for it tells the peer what it has lost. Nor
+// is that of a fork, which each sync must notice.
 func (ps *Pulls) Refused(topic string, peer wire.ID) []wire.Item {
 	var items []wire.Item
 	for _, p := range ps.queue {
-		if p.key.Topic == topic && p.isRecovery() && p.key.Owner != peer {
+		if p.key.Topic == topic && p.isRecovery() && !p.forked && p.key.Owner != peer {
 			items = append(items, p.refused)
 		}
 	}
@@ -191,7 +200,8 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 			continue
 		}
 		from := p.from
-		if ownersTurn := p.tries%2 == 0 && p.tries > 0; p.isRecovery() || (ownersTurn && v.Peers.Get(p.key.Owner) != nil) {
+		ownersTurn := p.tries%2 == 0 && p.tries > 0 || p.mismatches > 0 // a mismatch may be a fork, which only the owner can merge
+		if p.isRecovery() || (ownersTurn && v.Peers.Get(p.key.Owner) != nil) {
 			from = p.key.Owner
 		} else if p.tries > 0 || v.Peers.Get(from) == nil {
 			holds := func(peer *Peer) bool { return v.Lacks == nil || !v.Lacks(Key{p.key.Topic, peer.Owner}) }
@@ -206,7 +216,7 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 		p.tries++
 		ps.running++
 		attempts = append(attempts, PullAttempt{
-			Key: p.key, From: from, Recovery: p.isRecovery(), Snapshot: p.mismatches >= snapshotAfter,
+			Key: p.key, From: from, Recovery: p.isRecovery(), Snapshot: p.forked || p.mismatches >= snapshotAfter,
 			pull: p, established: v.Established(from),
 		})
 	}

@@ -21,7 +21,11 @@ type Self struct {
 	Interval   time.Duration   // between beats; 0 before the first publication
 	Published  bool            // the process has signed its first digest
 	Moved      bool            // it has raised its generation above a digest of its identity that it did not sign
+	Contested  bool            // it had to do so again at once, as when another process is running
 	Conflict   bool            // another process uses the identity, so this one no longer writes
+
+	movedAt     time.Time
+	challenging bool // its generation is a challenge: see MoveAbove
 }
 
 // Writable reports whether the process may sign changes.
@@ -76,14 +80,35 @@ func (s *Self) On(topic string, lineage bool) gossipstate.Self {
 	return self
 }
 
-// MayMoveAbove reports whether the process may answer a digest of its identity and of that generation, which it did not sign, by taking
-// a higher generation. If not, it must stop writing.
+// answerWithin is how long a running process may take to answer a move. A later answer only leads to another challenge. Guess.
+const answerWithin = time.Minute
+
+// MoveAbove decides how the process reacts to a digest of its identity that it did not sign, and whose generation seen is at least
+// its own. It returns the generation to take. fresh must be unpredictable, and above seen+1. If ok is false, another process is
+// running, and this one must stop writing.
 //
-// A node that has lost its store while its clock is behind may have to move several times, because its peers can hold the
-// digests of different earlier processes. A running process is recognized by its answer: a generation counts 65,536 per second, so
-// one that is exactly one above a generation of this process was taken in answer to it. Of two processes, the younger thus stops.
-func (s *Self) MayMoveAbove(generation gossipstate.Generation) bool {
-	isAnswer := generation == s.Generation+1
-	bothMoved := s.Moved && generation == s.Generation
-	return !isAnswer && !bothMoved
+// The digest may come from a running process, or from this one before it was reverted. Only a running one reacts to what this
+// process does next:
+//
+//  1. A process answers a higher generation by taking the next one.
+//  2. A process that sees what looks like an answer takes a fresh generation as a challenge.
+//  3. If that is answered too, the process stops. Of two running processes, that is the one that started later.
+func (s *Self) MoveAbove(seen, fresh gossipstate.Generation, now time.Time) (next gossipstate.Generation, ok bool) {
+	justMoved, isAnswer := s.JustMoved(now), seen == s.Generation+1
+	if isAnswer && s.challenging && justMoved {
+		return 0, false
+	}
+	s.Contested = s.Contested || justMoved && seen > s.Generation
+	s.NoteMove(now)
+	s.challenging = isAnswer
+	if isAnswer || seen == s.Generation { // the next generation would pass for an answer
+		return fresh, true
+	}
+	return seen + 1, true
 }
+
+// NoteMove records that the process takes a generation above a state that it did not sign.
+func (s *Self) NoteMove(now time.Time) { s.Moved, s.movedAt, s.challenging = true, now, false }
+
+// JustMoved reports whether it has done so within the last minute.
+func (s *Self) JustMoved(now time.Time) bool { return s.Moved && now.Sub(s.movedAt) < answerWithin }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 func TestBeatsAreDueAtWholeMultiplesOfTheIntervalByTheWallClock(t *testing.T) {
@@ -20,15 +22,44 @@ func TestBeatsAreDueAtWholeMultiplesOfTheIntervalByTheWallClock(t *testing.T) {
 	require.EqualValues(t, 100, s.Beat(now.Add(time.Hour)))
 }
 
-func TestOnlyTheOlderDuplicateRaisesItsGeneration(t *testing.T) {
-	s := Self{Generation: 1000}
-	require.False(t, s.Writable())
-	s.Publish(time.Second)
-	require.True(t, s.Writable())
-	require.True(t, s.MayMoveAbove(5000))
-	require.False(t, s.MayMoveAbove(1001), "an older process has moved above this one")
-	s.Generation, s.Moved = 5001, true
-	require.True(t, s.MayMoveAbove(9000), "a peer has the digest of yet another earlier process")
-	require.False(t, s.MayMoveAbove(5002), "a running process has answered the move")
-	require.False(t, s.MayMoveAbove(5001), "another process has made the same move")
+// meet lets s see a digest of generation seen, and reports whether it may go on. Its fresh generation is 100 above that.
+func meet(s *Self, seen gossipstate.Generation, now time.Time) bool {
+	next, ok := s.MoveAbove(seen, seen+100, now)
+	if ok {
+		s.Generation = next
+	}
+	return ok
+}
+
+func TestOfTwoRunningDuplicatesTheLaterOneStops(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for name, generation := range map[string]gossipstate.Generation{"started later": 5000, "cloned with its memory": 1000} {
+		older, later := &Self{Generation: 1000}, &Self{Generation: generation}
+		if generation == older.Generation {
+			require.True(t, meet(later, older.Generation, now))
+		}
+		require.True(t, meet(older, later.Generation, now), name)
+		require.True(t, meet(later, older.Generation, now), name)
+		require.True(t, meet(older, later.Generation, now), name)
+		require.False(t, meet(later, older.Generation, now), name)
+		require.True(t, older.Contested, name)
+	}
+}
+
+func TestRevertsInAnyOrderNeverStopAProcess(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for order := range 1 << 12 {
+		running := Self{Generation: 1000}
+		snapshots := [2]Self{running, running}
+		for step := range 6 { // each reverts to one snapshot, and then saves the result as that one or not at all
+			newest, choice := running.Generation, order>>(2*step)
+			now = now.Add(2 * answerWithin)
+			running = snapshots[choice&1]
+			require.True(t, meet(&running, newest, now))
+			require.False(t, running.Contested)
+			if choice&2 != 0 {
+				snapshots[choice&1] = running
+			}
+		}
+	}
 }

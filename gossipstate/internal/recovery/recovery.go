@@ -1,5 +1,10 @@
-// Package recovery collects the states of its own that an owner has lost and that peers return, until it has merged them. It
-// is pure, and shared by packages replica and sim.
+// Package recovery holds the states that an owner has lost, from when a peer returns them until the owner has merged them.
+//
+// An owner loses writes when it starts on an old or empty disk, or is reverted to a snapshot of its memory. A peer that still has
+// them refuses the owner's new state, and the owner then fetches that peer's copy. The copy may arrive in parts, and its merge
+// may have to wait for the first sync or for disk space. Meanwhile it stays in an Inbox.
+//
+// The package is pure. gossipstate.State.PrepareMerge does the merge, and package holder decides when.
 package recovery
 
 import (
@@ -10,78 +15,79 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// maxWaiting is how many lost states of one topic wait to be merged, each up to an owner's limits. The oldest gives way: its holder keeps it
-// and offers it again.
+// maxWaiting is how many states wait in an Inbox. Beyond that the oldest is dropped; its peer keeps it, and returns it again. Guess.
 const maxWaiting = 4
 
-// Inbox holds the lost states of one owner on one topic. It is not safe for concurrent use.
+// Returned is a complete state that a peer has returned.
+type Returned struct {
+	State  *gossipstate.State // holds only the owner's copy
+	Digest gossipstate.Digest // of that copy
+	From   gossipstate.ID     // the peer
+}
+
+// Inbox holds the returned states of one owner on one topic. It is not safe for concurrent use.
 type Inbox struct {
-	domain  wire.Domain
-	owner   gossipstate.ID
-	partial *gossipstate.State   // holds no copy, only the parts of snapshots that have arrived
-	waiting []*gossipstate.State // each holds one copy of owner; the newest first
+	config   gossipstate.Config
+	owner    gossipstate.ID
+	arriving *gossipstate.State // collects the parts of snapshots
+	waiting  []Returned         // the newest first
 }
 
 // NewInbox returns an empty Inbox.
 func NewInbox(domain wire.Domain, owner gossipstate.ID) *Inbox {
-	return &Inbox{domain: domain, owner: owner, partial: gossipstate.New(gossipstate.DefaultConfig(domain))}
+	config := gossipstate.DefaultConfig(domain)
+	return &Inbox{config: config, owner: owner, arriving: gossipstate.New(config)}
 }
 
-// Add takes in a snapshot of the owner, or a part of one, that a peer sent. The outcome is Applied when a whole state now waits, Stale
-// when it did already, and Gap for an update that is no snapshot. Errors are those of gossipstate.State.Apply.
+// Want returns the request for a peer's snapshot of the owner, without the parts that have arrived.
+func (in *Inbox) Want(from gossipstate.ID) wire.Want {
+	return wire.Want{Owner: in.owner, Staged: in.arriving.Staged(in.owner, from)}
+}
+
+// Add takes an update of the owner from a peer. The outcome is Applied if a new state is now complete, Staged if parts are
+// missing, Stale if that state is waiting already, and Gap for a delta. Errors are those of gossipstate.State.Apply.
 func (in *Inbox) Add(v *wire.Verified, from gossipstate.ID, now time.Time) (gossipstate.Outcome, error) {
-	d := &v.Update().Digest
-	if in.Has(d.Generation, d.Version) {
+	digest := v.Update().Digest
+	if slices.ContainsFunc(in.waiting, func(r Returned) bool { return r.Digest == digest }) {
 		return gossipstate.Stale, nil
 	}
-	result, err := in.partial.Apply(v, from, now)
+	result, err := in.arriving.Apply(v, from, now)
 	if err != nil || result.Outcome != gossipstate.Applied {
 		return result.Outcome, err
 	}
-	in.waiting = append(in.waiting, in.partial)
-	in.partial = gossipstate.New(gossipstate.DefaultConfig(in.domain))
-	slices.SortFunc(in.waiting, func(a, b *gossipstate.State) int { return in.digest(b).Compare(in.digest(a)) })
-	in.waiting = slices.Delete(in.waiting, min(len(in.waiting), maxWaiting), len(in.waiting))
+	in.waiting = append(in.waiting, Returned{in.arriving, digest, from})
+	in.arriving = gossipstate.New(in.config)
+	slices.SortFunc(in.waiting, func(a, b Returned) int { return b.Digest.Compare(&a.Digest) })
+	if len(in.waiting) > maxWaiting {
+		in.waiting = slices.Delete(in.waiting, maxWaiting, len(in.waiting))
+	}
 	return gossipstate.Applied, nil
 }
 
-// Has reports whether a waiting state includes the one of that generation and version.
-func (in *Inbox) Has(generation gossipstate.Generation, version gossipstate.Version) bool {
-	return slices.ContainsFunc(in.waiting, func(s *gossipstate.State) bool {
-		return gossipstate.Includes(in.digest(s), generation, version)
-	})
-}
-
-// Want is what to ask a peer for: its snapshot of the owner, without the parts that have arrived.
-func (in *Inbox) Want(from gossipstate.ID) wire.Want {
-	return wire.Want{Owner: in.owner, Staged: in.partial.Staged(in.owner, from)}
-}
-
-// Next returns the newest waiting state that the owner's present one, under own, does not include; nil when there is none. It
-// discards those that own includes, so a merged state leaves the Inbox at the next call.
-func (in *Inbox) Next(own *gossipstate.Digest) *gossipstate.State {
-	in.waiting = slices.DeleteFunc(in.waiting, func(s *gossipstate.State) bool {
-		d := in.digest(s)
-		return gossipstate.Includes(own, d.Generation, d.Version)
+// Next returns the newest waiting state that has writes which own lacks. It drops the states that have none, such as the one that
+// was merged last. ok is false if no state is left.
+func (in *Inbox) Next(own *gossipstate.State) (next Returned, ok bool) {
+	in.waiting = slices.DeleteFunc(in.waiting, func(r Returned) bool {
+		return !own.Lacks(in.owner, r.State)
 	})
 	if len(in.waiting) == 0 {
-		return nil
+		return Returned{}, false
 	}
-	return in.waiting[0]
+	return in.waiting[0], true
 }
 
-// Generation is the largest generation of a waiting state; 0 when none waits.
+// Has reports whether a waiting state includes the given version.
+func (in *Inbox) Has(generation gossipstate.Generation, version gossipstate.Version) bool {
+	return slices.ContainsFunc(in.waiting, func(r Returned) bool { return gossipstate.Includes(&r.Digest, generation, version) })
+}
+
+// Generation returns the highest generation of a waiting state, or 0 if there is none.
 func (in *Inbox) Generation() gossipstate.Generation {
 	if len(in.waiting) == 0 {
 		return 0
 	}
-	return in.digest(in.waiting[0]).Generation
+	return in.waiting[0].Digest.Generation
 }
 
-// Expire drops the parts of snapshots that were not continued for long.
-func (in *Inbox) Expire(now time.Time) { in.partial.ExpireStaged(now) }
-
-func (in *Inbox) digest(s *gossipstate.State) *gossipstate.Digest {
-	d, _, _ := s.Digest(in.owner)
-	return &d
-}
+// Expire drops the parts of snapshots whose transfer has stalled.
+func (in *Inbox) Expire(now time.Time) { in.arriving.ExpireStaged(now) }

@@ -64,9 +64,9 @@ func identityProblems(i replica.Identity) []feature.Problem {
 		all = append(all, feature.Fail("identity-conflict",
 			"another node is running with this node's key; this node has stopped writing, and writes made since it started may be lost",
 			"stop one of the two nodes and give it a new key with 'p2pnode init --new-identity'"))
-	case i.Moved:
+	case i.Contested:
 		all = append(all, feature.Fail("identity-conflict",
-			"newer state was signed with this node's key, by another process or before this node lost its store",
+			"another process has repeatedly signed newer state with this node's key",
 			"if the key was copied, stop the other node and give it a new key with 'p2pnode init --new-identity'"))
 	case i.CopiedAt != nil:
 		all = append(all, feature.Warn("identity-conflict",

@@ -5,7 +5,8 @@
 // drop any other owner's copy and fetch it again at any time, which stands for forgetting, evicting, retiring and
 // readmitting. Expiry is a delete.
 //
-// The model leaves out revocation, quotas, and owners that write on an old disk before they have recovered.
+// These rules leave out revocation and quotas. revert_test.go has a model of its own for an owner that writes before it has
+// recovered.
 package model
 
 import (

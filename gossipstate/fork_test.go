@@ -1,0 +1,106 @@
+package gossipstate
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestARevertedOwnerIsRefusedUntilItHasMerged(t *testing.T) {
+	beats := []Mutation{set("beat", "1"), set("beat", "2"), set("beat", "3")}
+	for name, c := range map[string]struct {
+		lost, after []Mutation // one commit each
+		restarts    bool
+		want        map[string]string
+	}{
+		"it is behind": {
+			lost: []Mutation{set("limit", "99"), set("added", "x")}, after: beats[:1],
+			want: map[string]string{"limit": "99", "added": "x", "beat": "1"},
+		},
+		"it is level": {
+			lost: []Mutation{set("limit", "99")}, after: beats[:1], want: map[string]string{"limit": "99", "beat": "1"},
+		},
+		"it is ahead": {
+			lost: []Mutation{set("added", "x")}, after: beats, want: map[string]string{"limit": "10", "added": "x", "beat": "3"},
+		},
+		"it has restarted": {
+			lost: []Mutation{del("limit")}, after: beats, restarts: true, want: map[string]string{"beat": "3"},
+		},
+		"it has overwritten the only lost write, with the same clock": {
+			lost: []Mutation{set("limit", "99")}, after: append(beats, set("limit", "5")),
+			want: map[string]string{"limit": "99", "beat": "3"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMortal(t)
+			m.do(set("limit", "10"))
+			revert, old := m.save(), m.backup()
+			for _, change := range c.lost {
+				m.do(change)
+			}
+			peer := m.backup()
+			confirmed := view(peer)
+			revert()
+			for _, change := range c.after {
+				m.do(change)
+			}
+			if c.restarts {
+				m.startOn(m.state)
+			}
+			onOurSide := m.backup()
+			if err := m.send(m.state, peer); len(c.after) > len(c.lost) {
+				require.ErrorIs(t, err, ErrDiverged)
+			}
+			require.Equal(t, confirmed, view(peer))
+
+			require.True(t, m.state.Lacks(m.self.ID, peer))
+			require.Equal(t, !c.restarts, m.merge(peer).Reverted)
+			for _, replica := range []*State{peer, onOurSide, old} {
+				require.False(t, m.state.Lacks(m.self.ID, replica))
+				m.follow(t, replica)
+				require.Equal(t, c.want, view(replica))
+			}
+		})
+	}
+}
+
+func TestAfterARevertOnlyAProvenOldKeyCountsAsDeleted(t *testing.T) {
+	for held, want := range map[Version]map[string]string{1: {"new": "x"}, 0: {"new": "x", "old": "x"}} {
+		m := newMortal(t)
+		m.do(set("old", "x"))
+		revert := m.save()
+		m.do(del("old"))
+		_, err := m.tryForgetting(m.tick(), ForgetAll)
+		require.NoError(t, err)
+		peer := m.backup()
+		revert()
+		m.do(set("new", "x")) // at a version below the peer's floor
+		m.mergeHeld(peer, held)
+		require.Equal(t, want, view(m.state))
+	}
+}
+
+func TestAnOwnerThatLowersAClockIsNotTakenForAFork(t *testing.T) {
+	m := newMortal(t)
+	m.do(Mutation{Key: "k", Value: []byte("high"), Clock: 5})
+	peer := m.backup()
+	m.do(Mutation{Key: "k", Delete: true, Clock: 1})
+	m.do(set("k", "low"))
+	require.False(t, m.state.Lacks(m.self.ID, peer))
+	require.NoError(t, m.send(m.state, peer))
+	require.Equal(t, "low", read(peer, "k"))
+}
+
+func TestTheForkOfAnOwnerThatCannotMergeIsNotRefused(t *testing.T) {
+	m := newMortal(t)
+	m.self.Lineage = false // like release 0.8, it then signs no Digest.Rewritten
+	m.do(set("limit", "10"))
+	revert := m.save()
+	m.do(set("limit", "99"))
+	peer := m.backup()
+	revert()
+	m.do(set("beat", "1"))
+	m.do(set("beat", "2"))
+	require.NoError(t, m.send(m.state, peer))
+	m.requireExact(t, peer)
+}

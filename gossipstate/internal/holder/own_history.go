@@ -1,0 +1,63 @@
+// This file records which states this process has signed, and which of them its peers have held. A version alone does not name a
+// state, because a reverted process signs its versions again.
+
+package holder
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// maxOwnHistory is how many of its latest states a node recognizes on each topic. Guess: a second of commits on a fast disk.
+const maxOwnHistory = 2048
+
+// ownHistory is what this process has signed on one topic.
+type ownHistory struct {
+	generations []wire.Generation
+	latest      []signedState            // by rising version
+	heldBy      map[wire.ID]wire.Version // the latest version that each member was seen to hold
+}
+
+func newOwnHistory() ownHistory { return ownHistory{heldBy: map[wire.ID]wire.Version{}} }
+
+type signedState struct {
+	version wire.Version
+	root    uint64 // its first 8 bytes
+}
+
+func stateOf(item wire.Item) signedState {
+	return signedState{item.Version, binary.BigEndian.Uint64(item.Root[:])}
+}
+
+func (h *ownHistory) add(item wire.Item) {
+	if !slices.Contains(h.generations, item.Generation) {
+		h.generations = append(h.generations, item.Generation)
+	}
+	if len(h.latest) == maxOwnHistory {
+		h.latest = h.latest[1:]
+	}
+	h.latest = append(h.latest, stateOf(item))
+}
+
+// Disowns reports whether item is a copy of this node that is known to be from another history than its own state.
+func (tt *Topic) Disowns(item wire.Item) bool {
+	signed := tt.own.latest
+	if item.Owner != tt.Self || len(signed) == 0 || item.Version < signed[0].version {
+		return false
+	}
+	i, found := slices.BinarySearchFunc(signed, item.Version, func(s signedState, v wire.Version) int {
+		return cmp.Compare(s.version, v)
+	})
+	return !found || signed[i] != stateOf(item)
+}
+
+// noteAgrees records that peer has the same fingerprint of a topic as this node, and so holds its present state.
+func (h *Holder) noteAgrees(peer wire.ID, topic string) {
+	tt := h.topics[topic]
+	if own, held := tt.State.Item(h.Self); held {
+		tt.own.heldBy[peer] = own.Version
+	}
+}
