@@ -2,8 +2,10 @@ package group
 
 import (
 	"context"
+	"errors"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // StoreFile is the name of a voter's store.
@@ -19,4 +21,23 @@ func (g *Group) Suspect(p peer.ID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.members[p] = member{status: "suspect"}
+}
+
+// AppendLost gives a follower a command from its leader that the leader does not have, as if the leader had been reverted since.
+func (g *Group) AppendLost(ctx context.Context, command string) error {
+	var v *voter
+	if err := g.do(ctx, func(s *supervisor) error { v = s.active; return nil }); err != nil {
+		return err
+	}
+	return v.do(ctx, func() error {
+		last, _ := v.memory.LastIndex()
+		term := v.hard.GetTerm()
+		err := v.raft.Step(&raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: new(v.raft.BasicStatus().Lead), To: new(v.id.Store), Term: &term, LogTerm: &term, Index: &last,
+			Entries: []*raftpb.Entry{{Term: &term, Index: new(last + 1), Data: append([]byte{entryCommand}, command...)}},
+		})
+		rd := v.raft.Ready()
+		rd.Messages = nil // the leader got the acknowledgement before its revert
+		return errors.Join(err, v.process(rd))
+	})
 }

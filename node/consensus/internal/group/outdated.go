@@ -45,12 +45,13 @@ func (s *supervisor) gatherEvidence() {
 	s.evidence.Store(&e)
 }
 
-// checkStore returns errLostWrites if the disk is known to be old, if the store is behind its own published record, or if this voter
-// was elected although it lacks a committed entry.
+// checkStore returns errLostWrites if the process has been reverted, if the disk is known to be old, if the store is behind its own
+// published record, or if this voter was elected although it lacks a committed entry.
 func (v *voter) checkStore() error {
 	e := v.evidence.Load()
 	last, _ := v.memory.LastIndex()
 	switch term := v.hard.GetTerm(); {
+	case v.replica.Reverts() > v.reverts:
 	case e.inherited == v.id.Store && v.replica.RolledBack():
 	case e.former.Store == v.id.Store && (e.former.Commit.Index > last || e.former.Term > term):
 	case e.committed.Index > last && e.committed.Term <= term && v.leads():
