@@ -36,7 +36,9 @@ func TestMakeFixturesOfCanceledJobs(t *testing.T) {
 	}
 	n, p := planNet(t, 1)
 	n = n.using(testbin.Release(t, "0.8"))
-	save := func(name, text string) { require.NoError(t, writeFile(filepath.Join(n.l.home("n1"), name), []byte(text))) }
+	save := func(name, text string) {
+		require.NoError(t, writeFile(filepath.Join(n.l.home("n1"), name), []byte(text)))
+	}
 	save("config.toml", oneThread+slowProgram+cellScript("upload", "10m", "echo "+sealedText+" >&2; exit 3"))
 	n.startWithFlags(p.Nodes[0])
 	save("cron.token", n.cli("n1", "token", "create", "cron", "--scope", "write", "--service", "cron"))

@@ -49,7 +49,12 @@ func startWithoutBootstrap(t *testing.T, hosts *lab.Lab) testNet {
 // privateLab returns two hosts with private addresses, between which nodes prefer TCP.
 func privateLab(t *testing.T) *lab.Lab {
 	t.Helper()
-	hosts := newLab(t, 2)
+	return withPrivateAddresses(t, newLab(t, 2))
+}
+
+// withPrivateAddresses gives the hosts the addresses from 172.31.5.11 on.
+func withPrivateAddresses(t *testing.T, hosts *lab.Lab) *lab.Lab {
+	t.Helper()
 	for i := range hosts.Hosts() {
 		ip := netip.AddrFrom4([4]byte{172, 31, 5, byte(11 + i)})
 		configureHost(t, hosts, i, fmt.Sprintf("addr flush dev eth0 scope global\naddr add %s/24 dev eth0\n", ip), "ip", "-batch", "-")

@@ -46,7 +46,7 @@ for (const kind of ['private', 'unlisted']) {
     const [, secret] = (await cli('member', 'id', '--addrs')).match(/\/(p2psec1_\S+)/)
     const plain = parseLink(link).peers.find((address) => address.includes('/ws/'))
     const client = () => startLibp2p(defer, { transports: [webSockets(), circuitRelayTransport()] })
-    const read = async (libp2p, address, timeout) => (await follow(libp2p, { topic: 'prices', peers: [address], timeout })).get('tea').text()
+    const read = async (own, address, timeout) => (await follow(own, { topic: 'prices', peers: [address], timeout })).get('tea').text()
     assert.equal(await read(await client(), `${plain}/${secret}`, DEADLINE), '4')
     const stranger = await client()
     await assert.rejects(read(stranger, plain, 0), new RegExp(`access grant ${stranger.peerId}`))
