@@ -41,7 +41,7 @@ var packageDirs = map[string]string{
 	"load":      "internal/load", "membership": "internal/membership", "policy": "internal/policy",
 	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "internal/reconcile", "nonce": "../nonce",
 	"probe": "replica/internal/probe", "lifetime": "internal/lifetime", "tree": "internal/tree",
-	"syncer": "internal/syncer",
+	"syncer": "internal/syncer", "gate": "gate",
 }
 
 // limitRow is a row of a table of constants: `package.Name` | value |

@@ -40,7 +40,7 @@ func TestCompatRollingUpgradeOnALANNeedsNoSetting(t *testing.T) {
 	}
 	exchange("released", n.plan.Nodes[:members])
 	for _, host := range []int{0, 2, 1} { // the first two do not name each other
-		n.kill(n.plan.Nodes[host].Name)
+		n.cli(n.plan.Nodes[host].Name, "stop")
 		start(host, n.l, flags[host]...)
 		exchange("upgraded "+n.plan.Nodes[host].Name, n.plan.Nodes[:members])
 	}
