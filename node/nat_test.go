@@ -122,7 +122,7 @@ func TestStateConvergesThroughLimitedNonMemberRelay(t *testing.T) {
 	stranger, relay := strangersRelay(t)
 	a := start(t, relayed(t, "a", relay))
 	awaitRelay(t, a, stranger.ID())
-	b := start(t, relayed(t, "b", a.through(relay)))
+	b := start(t, relayed(t, "b", a.WithSecret(a.through(relay))))
 	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed })
 	require.Equal(t, network.Limited, b.host.Network().Connectedness(a.Info().ID))
 	require.Eventually(t, func() bool { // they monitor each other
