@@ -10,8 +10,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/p2pnode/p2pnode/internal/charset"
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 )
 
 // Limits on a definition, which are checked before anything is stored.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/charset"
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 )
 
 // Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. Everything that its methods

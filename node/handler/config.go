@@ -14,9 +14,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
-	"github.com/p2pnode/p2pnode/internal/charset"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )

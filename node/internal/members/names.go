@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/p2pnode/p2pnode/gossipstate/charset"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/internal/charset"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 

@@ -3,6 +3,8 @@
 //
 // A reader refuses only the fixed set [Unprintable]. A writer keeps to the narrower set [Portable], which every release accepts.
 // The package is pure.
+//
+// Not a supported API: it may change in any release.
 package charset
 
 import (
