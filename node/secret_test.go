@@ -66,14 +66,15 @@ func requireApart(t *testing.T, a, b *running) {
 	}
 }
 
-// requireTogether checks that a write on each of two nodes reaches the other.
+// requireTogether checks that a write on each of two nodes reaches the other. The keys are new, because a write before
+// the first sync may lose to an earlier one.
 func requireTogether(t *testing.T, a, b *running) {
 	t.Helper()
-	stamp := time.Now().String()
-	a.set(t, "of-a", stamp)
-	b.set(t, "of-b", stamp)
-	a.awaitValue(t, "of-b", stamp)
-	b.awaitValue(t, "of-a", stamp)
+	stamp := time.Now().Format(time.RFC3339Nano)
+	a.set(t, "of-a/"+stamp, stamp)
+	b.set(t, "of-b/"+stamp, stamp)
+	a.awaitValue(t, "of-b/"+stamp, stamp)
+	b.awaitValue(t, "of-a/"+stamp, stamp)
 }
 
 func TestAddressThatAnyMemberPrintsJoinsFromAnywhere(t *testing.T) {
