@@ -47,7 +47,10 @@ func TestADroppedCopyCoversOnlyWritesThatItCanHaveHad(t *testing.T) {
 		write *sourced
 		want  evidence
 	}{
-		"listed generation":               {writeAt("absent", 350, listedGeneration, 10), certain},
+		"listed generation":               {writeAt("held", 150, listedGeneration, 10), certain},
+		"listed generation, below floor":  {writeAt("absent", 350, listedGeneration, 3), certain},
+		"reverted process, absent key":    {writeAt("absent", 150, listedGeneration, 10), noEvidence},
+		"reverted process, newer write":   {writeAt("held", 350, listedGeneration, 10), noEvidence},
 		"listed generation, lost version": {writeAt("held", 350, listedGeneration, 11), noEvidence},
 		"omitted generation, held key":    {writeAt("held", 150, omittedGeneration, 4), certain},
 		"omitted generation, newer write": {writeAt("held", 151, omittedGeneration, 4), noEvidence},
