@@ -115,17 +115,36 @@ func (n testNet) startAlone(name string) {
 	require.NoError(n.t, err)
 }
 
-// startAloneOn replaces the store of a node, which then takes writes and restarts before it meets its peers again.
+// startAloneOn replaces the store of a node, which then takes writes and restarts before it meets its peers again. Its
+// new keys must stay. A write must lose to a confirmed one that the store lacks, unless it has a higher version.
 func (h *history) startAloneOn(name string, store []byte) {
 	h.t.Helper()
+	tied := fmt.Sprint("app/tied/", h.writes)
+	h.change(name, tied, false, true)
+	confirmed, confirmedVersion := h.want[tied], h.versionAt(name, tied)
 	h.kill(name)
 	require.NoError(h.t, os.WriteFile(h.storeOf(name), store, 0o600))
 	for i := range 2 {
 		h.startAlone(name)
-		h.change(name, fmt.Sprintf("app/%s/%d", name, i), false, false)
+		h.change(name, fmt.Sprint("app/alone/", h.writes), false, false)
+		if i == 0 {
+			h.change(name, tied, false, false)
+			version := h.versionAt(name, tied)
+			h.t.Logf("%s has version %d on the replaced store, and had %d", tied, version, confirmedVersion)
+			if version <= confirmedVersion {
+				h.want[tied] = confirmed
+			}
+		}
 		h.kill(name)
 	}
 	h.restart(name)
+}
+
+func (h *history) versionAt(name, key string) api.Uint64 {
+	h.t.Helper()
+	v, err := h.client(name).Get(h.within(soon), key, "")
+	require.NoError(h.t, err)
+	return v.Version
 }
 
 func (h *history) restore() {
@@ -187,7 +206,7 @@ func (h *history) others(name string) []string {
 }
 
 // The invariant: after healing, a write that another node had received is still there unless it was overwritten, deleted or
-// expired. So is a write that a lone node acknowledged, and no deleted key is back.
+// expired. So is a new key that a lone node acknowledged, and no deleted key is back.
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	t.Parallel()
 	n, p := planNet(t, 4)
