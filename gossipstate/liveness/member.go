@@ -159,7 +159,7 @@ type member struct {
 	noQuorumAt    time.Time // when the suspicion last lacked a quorum: see lateQuorumDelay
 	reprieveUntil time.Time // it answered a dial, and is not accused before this time
 	reprieves     int       // number of such reprieves since the newest proof of life
-	undialable    bool      // it was alive although the probe of a sweep failed
+	undialableIn  time.Time // start of the latest sweep whose probe failed although it was alive: see isUndialable
 	accusedAt     time.Time // when this node last added it to its accusations
 	unlisted      bool      // this node would accuse it, but the accusation list is full
 	separated     bool      // it became suspect as a neighbour, or this node accuses it: see checkMissedAnchor

@@ -157,7 +157,7 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 		return nil
 	}
 	if answer == Reached && m == t.sweep.target { // a reprieve would hide a later failure for three periods
-		m.probe, t.sweep.target, t.sweep.reached = nil, nil, m
+		m.probe, t.sweep.target, t.sweep.reached[m] = nil, nil, true
 		return nil
 	}
 	if answer == Reached && m.reprieves < MaxReprieves && m.redialCause != refused {

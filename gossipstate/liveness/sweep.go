@@ -1,6 +1,7 @@
 // This file finds members that have failed together with all their neighbours. No node misses their direct beats, and their relayed
 // beats take a minute to become overdue among 64 members, and hours in a large network. But the edge of such a failure is noticed.
 // Each node then sweeps: it probes its successors in the order of IDs, until one answers. So every member is probed by one node.
+// That node may have lost all its connections in a mass failure, and know nothing of it. Such a sweep therefore goes on to a second answer.
 
 package liveness
 
@@ -24,20 +25,23 @@ const (
 	// sweepTries bounds the accusations of one member in a sweep. Nodes hold different beats from before the failure, and each of
 	// those may refute one. Among 64 members, three did so in a row.
 	sweepTries = 8
+	// massAnswers is at how many live members a sweep after a mass failure ends, and so how many nodes probe each member.
+	massAnswers = 2
 )
 
 // sweep is the state of this node's search.
 type sweep struct {
 	deaths      int // since deathsSince
 	deathsSince time.Time
+	outageEnded time.Time // when a dead member last proved to be alive
 
 	due     time.Time // start of the next sweep; zero if none is scheduled
 	began   time.Time
 	running bool
-	mass    bool            // the sweep follows a mass failure
-	target  *member         // the member to probe, or nil
-	reached *member         // the member that has answered
-	tries   map[*member]int // accusations
+	mass    bool             // the sweep follows a mass failure
+	target  *member          // the member to probe, or nil
+	reached map[*member]bool // the members that have answered
+	tries   map[*member]int  // accusations
 }
 
 // scheduleSweep is called when a member is declared dead.
@@ -68,18 +72,18 @@ func (t *Table) isMassFailure() bool {
 func (t *Table) advanceSweep(now time.Time) {
 	s := &t.sweep
 	if !s.due.IsZero() && !now.Before(s.due) {
-		s.due, s.began, s.reached, s.tries = time.Time{}, now, nil, map[*member]int{}
+		s.due, s.began, s.reached, s.tries = time.Time{}, now, map[*member]bool{}, map[*member]int{}
 		s.running, s.mass = true, t.isMassFailure()
 	}
 	if !s.running {
 		return
 	}
-	m, pastSuspect := t.liveSuccessor()
+	m, pastSuspect := t.nextTarget()
 	switch {
 	case s.mass && now.Sub(s.began) > sweepFor:
 		m, s.running = nil, false
-	case m == nil || t.sweepEndsAt(m):
-		m, s.running = nil, pastSuspect
+	case m == nil:
+		s.running = pastSuspect
 	case m != s.target:
 		t.timers.advance(m, now)
 	}
@@ -88,14 +92,20 @@ func (t *Table) advanceSweep(now time.Time) {
 	}
 }
 
-// liveSuccessor returns the first live member after this node in the order of IDs, and whether a suspect lies before it. Only a
-// sweep after a mass failure passes suspects: the cause may also be that this node cannot dial.
-func (t *Table) liveSuccessor() (_ *member, pastSuspect bool) {
+// nextTarget returns the first member after this node in the order of IDs that needs a probe, or nil, and whether it has passed a suspect.
+// Only a sweep after a mass failure passes suspects: the cause may also be that this node cannot dial.
+func (t *Table) nextTarget() (_ *member, pastSuspect bool) {
+	answers := 0
 	self, _ := t.find(t.self)
 	for i := 1; i < len(t.order); i++ {
 		switch m := t.order[(self+i)%len(t.order)]; m.status {
 		case Alive:
-			return m, pastSuspect
+			if !t.isSwept(m) {
+				return m, pastSuspect
+			}
+			if answers++; answers == massAnswers || !t.sweep.mass {
+				return nil, pastSuspect
+			}
 		case Suspect:
 			if pastSuspect = true; !t.sweep.mass {
 				return nil, true
@@ -105,17 +115,33 @@ func (t *Table) liveSuccessor() (_ *member, pastSuspect bool) {
 	return nil, pastSuspect
 }
 
-// sweepEndsAt reports whether m needs no probe, or no further one.
-func (t *Table) sweepEndsAt(m *member) bool {
+// isSwept reports whether m needs no probe, or no further one.
+func (t *Table) isSwept(m *member) bool {
 	s := &t.sweep
 	switch {
-	case m == s.reached, m.arrivals != nil, m.undialable:
+	case s.reached[m], m.arrivals != nil, t.isUndialable(m):
 		return true
 	case s.tries[m] >= sweepTries || m.beatDue(m.verifier.index).After(s.began):
-		if m.undialable = s.tries[m] > 0; m == s.target {
+		if s.tries[m] > 0 {
+			m.undialableIn = s.began
+		}
+		if m == s.target {
 			m.probe = nil
 		}
 		return true
 	}
 	return false
+}
+
+// isUndialable reports whether an earlier sweep has shown that a failed probe of m means nothing. Such a member, for example one behind
+// a NAT, would otherwise be suspected in every sweep. But it also hides its successors if it fails, so the evidence must be good.
+func (t *Table) isUndialable(m *member) bool {
+	s := &t.sweep
+	switch {
+	case !m.undialableIn.After(s.outageEnded): // the outage explains the failed probe
+		return false
+	case s.mass: // each mass failure is worth one more suspicion
+		return s.began.Sub(m.undialableIn) < massWindow
+	}
+	return true
 }

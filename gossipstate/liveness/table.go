@@ -211,7 +211,7 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	restarted := m.status != 0 && d.Generation > m.digest.Generation
 	if restarted {
 		t.counters.Restarted++
-		m.arrivals, m.separated, m.undialable, m.checkAt = nil, false, false, time.Time{} // these describe the previous process
+		m.arrivals, m.separated, m.undialableIn, m.checkAt = nil, false, time.Time{}, time.Time{} // these describe the previous process
 	}
 	if m.owner == t.self && m.status != 0 && d.BeatAnchor != m.digest.BeatAnchor {
 		t.anchored = now

@@ -245,6 +245,7 @@ func (t *Table) refute(m *member, phi float64, from wire.ID, reason string, now 
 	if m.status == Dead {
 		t.counters.Resurrected++
 		m.countsFrom = now.Add(t.catchUpLimit())
+		t.sweep.outageEnded = now
 	}
 	t.recordRecovery(m, now)
 	if from != m.owner {

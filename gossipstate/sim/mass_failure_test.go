@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -68,4 +69,51 @@ func TestNodeThatIsCutOffDuringAMassFailureCondemnsNoSurvivor(t *testing.T) {
 	for _, seen := range s.transitions() {
 		require.False(t, seen.Member > 0 && seen.Member < nodes-failed && seen.To == liveness.Dead, "a false death: %v", seen)
 	}
+}
+
+func TestShortOutagesDoNotDelayTheDetectionOfALaterMassFailure(t *testing.T) {
+	t.Parallel()
+	const nodes = 64
+	s := site(t, 1, nodes, true)
+	var zone []int
+	for node := range nodes / 2 {
+		zone = append(zone, node)
+	}
+	for i := range 3 {
+		s.Partition(zone)
+		require.NoError(t, s.RunFor(time.Duration(7000+400*i)*time.Millisecond))
+		s.Heal()
+		require.NoError(t, s.RunFor(25*time.Second))
+	}
+	require.NoError(t, s.RunFor(20*time.Second))
+	require.Equal(t, nodes, s.Count(0, liveness.Alive))
+	for node := nodes / 2; node < nodes; node++ {
+		s.Vanish(node)
+	}
+	_, ok, err := s.runUntil(15*time.Second, func() bool { return s.Count(0, liveness.Dead) == nodes/2 })
+	require.NoError(t, err)
+	require.True(t, ok, "a failed member is still listed")
+}
+
+func TestMemberIsSoonDeadAlthoughItsPredecessorHasLostAllConnections(t *testing.T) {
+	t.Parallel()
+	s := site(t, 1, 64, true)
+	order := slices.SortedFunc(slices.Values(s.nodes), func(a, b *node) int { return a.id.Compare(b.id) })
+	isolated, hidden := order[1], order[2]
+	failed := map[*node]bool{hidden: true}
+	for _, n := range []*node{isolated, hidden} {
+		for _, e := range n.edges {
+			failed[e.nodes[1-e.side(n)]] = true
+		}
+	}
+	delete(failed, isolated)
+	observer := slices.IndexFunc(s.nodes, func(n *node) bool { return !failed[n] && n != isolated })
+	for _, n := range s.nodes {
+		if failed[n] {
+			s.Vanish(n.index)
+		}
+	}
+	_, ok, err := s.runUntil(15*time.Second, func() bool { return s.nodes[observer].proc.Live.Status(hidden.id) == liveness.Dead })
+	require.NoError(t, err)
+	require.True(t, ok)
 }
