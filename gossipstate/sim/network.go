@@ -158,6 +158,9 @@ func (c *conn) gone(side int, orderly bool) {
 
 // separated reports whether nothing can pass between a and b.
 func (s *Sim) separated(a, b *node) bool {
+	if a.bridges || b.bridges {
+		return false
+	}
 	return s.sides != nil && s.sides[a.index] != s.sides[b.index]
 }
 

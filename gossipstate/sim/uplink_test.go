@@ -121,3 +121,43 @@ func TestLeafOutlivesItsOutletAndEndsByItself(t *testing.T) {
 	w.setBandwidth(0, 0, 0)
 	w.within(20*time.Minute, func() bool { return len(avoided()) == 0 }, "the leaf to use all its peers")
 }
+
+func TestLeafServesTheOthersWhenItsHelperCannot(t *testing.T) {
+	t.Parallel()
+	seeds(t, 3, func(t *testing.T, seed uint64) {
+		w := distant(t, seed, 6)
+		w.setBandwidth(0, megabit, 0)
+		w.stream(10, 8*time.Second)
+		w.stream(2, 8*time.Second)
+		require.True(t, w.isLeaf(0))
+		batches := 0
+		write := func() {
+			var batch []gossipstate.Mutation
+			for i := range 13 {
+				batch = append(batch, gossipstate.Mutation{Key: fmt.Sprint("report/", batches%3, "/", i), Value: make([]byte, 10_000)})
+			}
+			require.NoError(t, w.Write(0, batch...))
+			batches++
+		}
+		held := func(n *node) wire.Version {
+			item, _ := n.proc.topic[topicOf(mainTopicName)].State.Item(w.nodes[0].id)
+			return item.Version
+		}
+		hasAll := func(n *node) bool { return held(n) == held(w.nodes[0]) }
+		write()
+		w.within(10*time.Second, func() bool { return slices.ContainsFunc(w.nodes[1:], hasAll) }, "one peer to fetch the batch")
+		helper := 1 + slices.IndexFunc(w.nodes[1:], hasAll)
+		w.nodes[0].bridges = true
+		w.Partition([]int{helper})
+		for range 3 {
+			due := held(w.nodes[0]) + 1
+			for range 8 {
+				write()
+				require.NoError(t, w.RunFor(4*time.Second))
+			}
+			for _, n := range w.nodes[1:] {
+				require.GreaterOrEqual(t, held(n), due, "node %d has had no new batch for 32 s; the helper is %d", n.index, helper)
+			}
+		}
+	})
+}

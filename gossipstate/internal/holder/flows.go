@@ -48,7 +48,8 @@ type transfer struct {
 	topic   string
 	sending bool
 	flow    policy.Flow
-	partial wire.ID // the owner of which parts are arriving
+	partial wire.ID      // the owner of which parts are arriving
+	holds   wire.Version // of the peer's copy of this node, if it has requested that
 	ended   bool
 	starved bool // this node has lacked CPU time during it, so its rate says nothing about the link
 }
@@ -183,5 +184,8 @@ func (s *Sync) MaySend(topic string) bool {
 	case isLeaf:
 		h.topics[topic].Tree.LacksBacklog(s.peer)
 	}
-	return h.uplink.Admits(topic, s.peer, isLeaf, now)
+	const entryOverhead = 64 // bytes that the encoding adds to a key and its value, about
+	own, _, _ := h.topics[topic].State.Digest(h.Self)
+	size := int(own.Bytes) + entryOverhead*int(own.Entries)
+	return h.uplink.Admits(policy.Fetch{Topic: topic, Peer: s.peer, Holds: s.transfer.holds, Size: size}, isLeaf, now)
 }

@@ -140,6 +140,9 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 		if !held || upToDate && !hasNewerBeat {
 			continue
 		}
+		if want.Owner == h.Self {
+			s.transfer.holds = want.Version
+		}
 		build, size := state.SelectUpdates(want, maxBytes)
 		age := h.Age(want.Owner)
 		bytes += size
