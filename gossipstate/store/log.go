@@ -15,6 +15,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -37,6 +38,8 @@ const (
 	// maxOperations bounds the memory of a checkpoint. Each operation may change another page, and bbolt holds all of those until the
 	// commit. About 500 small commits share a checkpoint.
 	maxOperations = 1024
+	// maxUnused keeps a staggered period long enough to be worth its checkpoint (guess).
+	maxUnused = 7.0 / 8
 )
 
 // logID is random. The bbolt file names the ID of its log.
@@ -59,6 +62,12 @@ type redoLog struct {
 	freed   int    // about how many bytes they delete from the bbolt file
 	count   int    // of their operations
 
+	// All nodes store the same changes, so they would all stall for a checkpoint at the same time. A checkpoint that the log has not
+	// asked for, such as the first, is therefore followed by a period of a random length.
+	stagger bool    // see options
+	full    bool    // add has asked for a checkpoint because the period is over
+	unused  float64 // the fraction of logSize and maxOperations that this period leaves out
+
 	path      string
 	damagedAt time.Time // when Open found a defect in it; zero if there is none
 
@@ -73,7 +82,7 @@ func createLog(path string, o options) (*redoLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &redoLog{path: path, file: dataFile{file, o.noSync}}
+	l := &redoLog{path: path, file: dataFile{file, o.noSync}, stagger: o.stagger}
 	_, _ = rand.Read(l.id[:]) // never fails
 	if _, err = file.Write(l.id.record(0, nil)); err == nil {
 		l.size = logBlock
@@ -140,11 +149,14 @@ func recordSize(length int64) int64 { return roundUp(recordHeader+length, logBlo
 func (l *redoLog) add(c change) bool {
 	end := l.offset + recordSize(int64(len(c)))
 	needed := end + logBlock // a spare block tells the end of the log from a truncated file
-	if l.offset == 0 || len(c) > maxLogged || needed > logSize {
+	if l.offset == 0 || len(c) > maxLogged {
 		return false
 	}
 	operations, err := c.operations()
-	if err != nil || l.count+len(operations) > maxOperations {
+	if err != nil {
+		return false
+	}
+	if l.full = max(float64(needed)/logSize, float64(l.count+len(operations))/maxOperations) > 1-l.unused; l.full {
 		return false
 	}
 	if needed > l.size && l.grow(roundUp(needed, logGrowth)) != nil {
@@ -168,6 +180,10 @@ func (l *redoLog) write(b []byte) bool {
 
 // restart follows a checkpoint.
 func (l *redoLog) restart() {
+	if l.unused = 0; l.stagger && !l.full {
+		l.unused = maxUnused * mathrand.Float64()
+	}
+	l.full = false
 	if l.pending, l.freed, l.count = nil, 0, 0; l.file != nil {
 		l.offset = logBlock
 	}

@@ -478,3 +478,24 @@ func FuzzLog(f *testing.F) {
 		}
 	})
 }
+
+func TestStoresWithTheSameChangesMakeTheirCheckpointsAtDifferentTimes(t *testing.T) {
+	const stores = 8
+	firsts := map[int]bool{}
+	for range stores {
+		s := loggedStore(t)
+		s.log.stagger = true
+		require.NoError(t, s.update("test", nothing))
+		_, db := instrument(s)
+		var at []int
+		for n := 0; len(at) < 2; n++ {
+			require.NoError(t, s.SetLocal("counter", []byte(fmt.Sprint(n))))
+			if db.updates > len(at) {
+				at = append(at, n)
+			}
+		}
+		require.Greater(t, at[1]-at[0], maxOperations-2, "only the first period is shorter")
+		firsts[at[0]] = true
+	}
+	require.Greater(t, len(firsts), stores/4)
+}

@@ -36,13 +36,14 @@ const (
 // Possible errors are ErrInUse, after a wait of a few seconds, *FormatError, and file system errors. The file is then unchanged, unless
 // the error also wraps a *CorruptError. That error describes what was done with the file, which a later Open will not report again.
 func Open(path string, now time.Time) (s *Store, damaged *CorruptError, err error) {
-	return open(path, now, options{})
+	return open(path, now, options{stagger: true})
 }
 
 // options holds the settings that only tests change.
 type options struct {
 	lockWait time.Duration
 	noSync   bool
+	stagger  bool // checkpoints, against those of other nodes
 }
 
 func open(path string, now time.Time, o options) (*Store, *CorruptError, error) {
