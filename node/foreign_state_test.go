@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
@@ -91,7 +92,7 @@ func TestEachWayOfJoiningKeepsOnlyTheStoreOfItsNetwork(t *testing.T) {
 			cfg := localConfig(t, "joiner")
 			cfg.DataDir = dir
 			configure(&cfg.Network)
-			n, err := New(cfg, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			n, err := New(cfg, Options{Logger: new(callback.Queue).Logger(slog.NewTextHandler(&log, nil))})
 			if err != nil {
 				requireCode(t, err, CodeBadConfig, ExitUsage)
 				return refused

@@ -61,6 +61,7 @@ func (n *Node) ownMetrics(ctx context.Context, m *feature.Metrics) {
 	m.Gauge("p2pnode_readers", "Connected readers and subscribers.", float64(n.gate.Readers()), "", "")
 	m.Gauge("p2pnode_readers_limit", "The setting network.max_readers.", float64(n.cfg.Network.MaxReaders), "", "")
 	m.Gauge("p2pnode_ready", "1 once the node has published its own state.", feature.Bit(feature.Closed(n.ready)), "", "")
+	m.Counter("p2pnode_log_lines_dropped_total", "Log lines dropped because the log was not read in time.", n.logQueue.Dropped(), "", "")
 	m.Counter("p2pnode_dialbacks_refused_total", "Dial-back requests refused by the rate limit.", n.dialback.Refused(), "reason", "busy")
 	m.Counters("p2pnode_peers_refused_total", "Connections closed by this node.", "reason", feature.Counts{
 		"network_mismatch": n.networkFilter.Dropped(), "full": n.discovery.Counters().LetGo,

@@ -42,6 +42,7 @@ func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
 	go func() {
 		if err := n.run(context.WithoutCancel(ctx)); err != nil {
 			n.log.Error("the node has stopped", "error", err)
+			n.logQueue.Flush()
 		}
 	}()
 	select {

@@ -224,7 +224,7 @@ func (a *app) terminal() bool { return isTerminal(a.out) && os.Getenv("TERM") !=
 func (a *app) colors() bool { return a.terminal() && !a.noColor && os.Getenv("NO_COLOR") == "" }
 
 func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
+	f, ok := fileOf(stream)
 	return ok && isatty.IsTerminal(f.Fd())
 }
 

@@ -60,7 +60,10 @@ The command can serve as the health check of a container image that has no curl:
 // checkup returns the node's health checks, preceded by a check that its API responds.
 func checkup(ctx context.Context, c *api.Client) (api.Health, error) {
 	began := time.Now()
-	if _, err := c.Livez(ctx); err != nil {
+	switch live, err := c.Livez(ctx); {
+	case live.Status == node.CheckFail: // the other checks would only time out
+		return live, nil
+	case err != nil:
 		return api.Health{}, err
 	}
 	kind := "TCP port"

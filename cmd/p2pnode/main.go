@@ -39,6 +39,7 @@ func execute(args []string) int {
 	}()
 
 	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, signals: signals}
+	defer a.flush()
 	root := a.rootCommand()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)

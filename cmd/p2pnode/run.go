@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/config"
-	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -55,7 +54,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, config.Layers, 
 	}
 	began := time.Now()
 	signal.Ignore(syscall.SIGPIPE) // a reader of its output that goes away does not end a node
-	log, logs, err := logging.Start(cfg.Log)
+	log, logs, err := a.startLog(cfg.Log)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 // overrides the width.
 func terminalSize(stream any) (width, height int) {
 	width, height = 80, 24
-	if f, ok := stream.(*os.File); ok {
+	if f, ok := fileOf(stream); ok {
 		w, h := windowSize(f)
 		width, height = cmp.Or(w, width), cmp.Or(h, height)
 	}

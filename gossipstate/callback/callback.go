@@ -4,7 +4,9 @@
 // Go cannot end a goroutine. A call that does not return is therefore abandoned: the caller goes on, and the call is
 // counted until it returns. That count is bounded for each function.
 //
-// The packages node, node/query, service/live and nonce/worker share it. Applications do not need it.
+// A logger or an output that stalls cannot stop the caller either: see Queue.
+//
+// The packages of this module share it. Applications do not need it.
 //
 // Not a supported API: it may change in any release.
 package callback

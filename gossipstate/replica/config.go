@@ -149,7 +149,8 @@ type Config struct {
 	// Silent is called with a connection that gets no answers, before the replica closes it and dials again. The host should then dial
 	// that connection's address last. It is called concurrently, and must not block. The default is nil.
 	Silent func(network.Conn)
-	// Logger receives the replica's infrequent log messages. If it is nil, nothing is logged.
+	// Logger receives the replica's infrequent log messages. If it is nil, nothing is logged. The replica does not wait for
+	// it: up to 4,096 messages are queued, and further ones are dropped. Run waits at most 1 s for the queue before it returns.
 	Logger *slog.Logger
 }
 

@@ -63,6 +63,16 @@ func (r *Replica) Err() error {
 	}
 }
 
+// Stuck returns an error if the event loop has been blocked for 30 s, for example by a disk that hangs. It does not block. It returns
+// nil before Run has loaded the store, and after the loop has ended.
+func (r *Replica) Stuck() error {
+	due := r.tickDue.Load()
+	if due == nil || time.Since(*due) < diskPatience {
+		return nil
+	}
+	return fmt.Errorf("the event loop has been blocked for %s", time.Since(*due).Round(time.Second))
+}
+
 // errStopped returns the error of a call that finds the loop stopped.
 func (r *Replica) errStopped() error {
 	if cause := r.stopCause.Load(); cause != nil {

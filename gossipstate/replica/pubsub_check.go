@@ -15,6 +15,7 @@ import (
 
 // checkPubsub warns if pubsub cannot exchange rumors with nodes, and sets PullOnly if they would be rejected. It must precede Run.
 func (r *Replica) checkPubsub() {
+	defer r.logQueue.Flush() // Run may never be called
 	if r.pubsub == nil || r.cfg.PullOnly {
 		return
 	}

@@ -95,16 +95,20 @@ func (c *Client) WithToken(token string) *Client {
 // Close closes idle connections. It does not interrupt calls in progress.
 func (c *Client) Close() { c.conn.HTTP.CloseIdleConnections() }
 
-// Livez runs the liveness probe, which succeeds if the process serves requests.
+// Livez runs the liveness probe, which succeeds if the process serves requests and its event loop runs. It fails like Readyz.
 func (c *Client) Livez(ctx context.Context) (Health, error) {
-	return get[Health](ctx, c, "/livez", nil)
+	return c.probe(ctx, "/livez")
 }
 
 // Readyz runs the readiness probe. If the node is not ready, the Health gives the reasons and the error is an *Error with the
 // code not-ready.
 func (c *Client) Readyz(ctx context.Context) (Health, error) {
+	return c.probe(ctx, "/readyz")
+}
+
+func (c *Client) probe(ctx context.Context, path string) (Health, error) {
 	var h Health
-	if err := c.conn.Readyz(ctx, &h); err != nil {
+	if err := c.conn.Probe(ctx, path, &h); err != nil {
 		return Health{}, clientError(err)
 	}
 	return h, h.notReady()

@@ -30,6 +30,8 @@ func testPeer(n byte) peer.ID {
 
 // fakeNode is an in-memory node. Its topics follow the contract of replica.Topic for reading, watching and listing.
 type fakeNode struct {
+	stuck error // set before the node is served
+
 	fakeAccess
 	fakeLinks
 	mu          sync.Mutex
@@ -91,6 +93,8 @@ func (n *fakeNode) Status(context.Context) (node.Status, error) {
 	defer n.mu.Unlock()
 	return n.status, n.statusErr
 }
+
+func (n *fakeNode) Stuck() error { return n.stuck }
 
 func (n *fakeNode) Readiness(context.Context) []node.Check {
 	n.mu.Lock()

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
@@ -53,7 +54,7 @@ type served struct {
 // config returns a Config that listens on addr, with one token per scope: "read-secret" and so on.
 func config(t testing.TB, addr string) Config {
 	t.Helper()
-	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
+	log := unqueued(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	return Config{Listen: addr, TokenFile: tokenFile(t), Stop: func() {}, Logger: log}
 }
 
@@ -236,3 +237,6 @@ func firstItems[T any](t *testing.T, n int, seq iter.Seq2[T, error]) (items []T)
 	}
 	return items
 }
+
+// unqueued returns a logger that has written each line when it returns.
+func unqueued(h slog.Handler) *slog.Logger { return new(callback.Queue).Logger(h) }

@@ -64,23 +64,38 @@ func (h *Health) notReady() error {
 }
 
 func (s *Server) registerHealth(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/livez", "livez", "Liveness probe: succeeds if the process serves requests, regardless of the network"), s.livez)
-	ready := operation(api, http.MethodGet, "/readyz", "readyz", "Readiness probe: returns 503 with the failed checks if the node is not ready")
-	ready.Responses["503"] = &huma.Response{
+	huma.Register(api, probeOperation(api, "livez", "Liveness probe: returns 503 if the node's event loop is stuck, regardless of the network"), s.livez)
+	huma.Register(api, probeOperation(api, "readyz", "Readiness probe: returns 503 with the failed checks if the node is not ready"), s.readyz)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
+}
+
+// probeOperation describes a route that responds with a Health, and with the status 503 if a check fails.
+func probeOperation(api huma.API, name, summary string) huma.Operation {
+	op := operation(api, http.MethodGet, "/"+name, name, summary)
+	op.Responses["503"] = &huma.Response{
 		Description: "a check failed",
 		Content: map[string]*huma.MediaType{
 			"application/json": {Schema: api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Health](), true, "Health")},
 		},
 	}
-	huma.Register(api, ready, s.readyz)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
+	return op
 }
 
-// livez checks only that this process answers, because a restart fixes no other problem.
-func (s *Server) livez(context.Context, *struct{}) (*output[Health], error) {
+// loopWatcher is an optional method of a Node. See replica.Replica.Stuck.
+type loopWatcher interface{ Stuck() error }
+
+func (n ofNode) Stuck() error { return n.Replica().Stuck() }
+
+// livez checks only that this process answers and that its event loop runs, because a restart fixes no other problem.
+func (s *Server) livez(context.Context, *struct{}) (*healthOutput, error) {
 	up := time.Since(s.node.Info().Started).Round(time.Second)
-	process := Check{Name: "process", Status: node.CheckOK, Detail: fmt.Sprintf("pid %d, up %s", os.Getpid(), up)}
-	return &output[Health]{Health{Status: node.CheckOK, Checks: []Check{process}}}, nil
+	process := node.Check{Name: "process", Status: node.CheckOK, Detail: fmt.Sprintf("pid %d, up %s", os.Getpid(), up)}
+	if n, ok := extension[loopWatcher](s, false); ok {
+		if err := n.Stuck(); err != nil {
+			process.Status, process.Detail, process.Hint = node.CheckFail, err.Error(), "check the node's disk, and restart the node"
+		}
+	}
+	return probeResult([]node.Check{process}), nil
 }
 
 // healthOutput is a Health with its HTTP status.
@@ -90,11 +105,15 @@ type healthOutput struct {
 }
 
 func (s *Server) readyz(ctx context.Context, _ *struct{}) (*healthOutput, error) {
-	out := &healthOutput{http.StatusOK, healthOf(s.node.Readiness(ctx))}
+	return probeResult(s.node.Readiness(ctx)), nil
+}
+
+func probeResult(checks []node.Check) *healthOutput {
+	out := &healthOutput{http.StatusOK, healthOf(checks)}
 	if out.Body.Status == node.CheckFail {
 		out.Status = http.StatusServiceUnavailable
 	}
-	return out, nil
+	return out
 }
 
 // health responds with 200 even if checks fail, because the request itself has succeeded.

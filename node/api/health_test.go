@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"errors"
 	"net/http"
 	"testing"
 
@@ -126,4 +127,15 @@ func names(checks []Check) (all []string) {
 		all = append(all, c.Name)
 	}
 	return all
+}
+
+func TestLivezFailsWhileTheEventLoopIsStuck(t *testing.T) {
+	t.Parallel()
+	n := newFakeNode()
+	n.stuck = errors.New("the event loop has been blocked for 31s")
+	s := serve(t, n)
+	require.Equal(t, http.StatusServiceUnavailable, s.raw("GET", "/livez", "").status)
+	h, err := s.client.Livez(t.Context())
+	require.ErrorContains(t, err, "process: the event loop has been blocked for 31s")
+	require.Equal(t, "fail", h.Status)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api/internal/connlimit"
 	"github.com/p2pnode/p2pnode/node/api/internal/eventcache"
@@ -148,6 +149,7 @@ func (c *Config) secured(e endpoint) error {
 
 // Server serves the API of one node.
 type Server struct {
+	logQueue  *callback.Queue // of cfg.Logger
 	node      Node
 	full      *node.Node // the node that the field node wraps, or nil
 	cfg       Config
@@ -191,7 +193,10 @@ func New(n Node, cfg Config) (*Server, error) {
 	for i, host := range cfg.AllowHosts {
 		cfg.AllowHosts[i] = strings.ToLower(strings.Trim(host, "[]"))
 	}
+	var logQueue *callback.Queue
+	cfg.Logger, logQueue = callback.QueueLog(cfg.Logger)
 	s := &Server{
+		logQueue:  logQueue,
 		node:      n,
 		full:      n.Info().Node(),
 		cfg:       cfg,
@@ -286,6 +291,7 @@ func (s *Server) Addr() string {
 // Serve handles requests until ctx ends. It then ends the streams, gives requests in progress up to 2 s to finish, closes the
 // listeners and returns nil. It must be called at most once.
 func (s *Server) Serve(ctx context.Context) error {
+	defer s.logQueue.Flush()
 	if err := s.Listen(); err != nil {
 		return err
 	}

@@ -280,7 +280,7 @@ func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
 	n := panickingNode{newFakeNode()}
 	var log strings.Builder
 	cfg := config(t, "unix:none")
-	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	cfg.Logger = unqueued(slog.NewTextHandler(&log, nil))
 	server, err := New(n, cfg)
 	require.NoError(t, err)
 	a := inProcess(t, handlerOf(server), "GET", "/v1/status")

@@ -140,9 +140,9 @@ func (c *Conn) readBody(body *bytes.Buffer, req *http.Request, resp *http.Respon
 	return nil
 }
 
-// Readyz decodes the result of the readiness probe into health. A node that is not ready is no error.
-func (c *Conn) Readyz(ctx context.Context, health any) error {
-	req, err := c.Request(ctx, http.MethodGet, "/readyz", nil, nil)
+// Probe decodes the result of /livez or /readyz into health. A failed check is no error.
+func (c *Conn) Probe(ctx context.Context, path string, health any) error {
+	req, err := c.Request(ctx, http.MethodGet, path, nil, nil)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (r *Reconnector) connect(ctx context.Context, c *Conn) (session *Conn, err 
 		defer c.HTTP.CloseIdleConnections() // an attempt that is discarded must leave no connection
 	}
 	var health readiness
-	if err := c.Readyz(ctx, &health); err != nil {
+	if err := c.Probe(ctx, "/readyz", &health); err != nil {
 		return nil, err
 	}
 	r.answered.Store(true)

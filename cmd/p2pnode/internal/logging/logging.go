@@ -4,6 +4,7 @@ package logging
 import (
 	"context"
 	"fmt"
+	"io"
 	"log"
 	"log/slog"
 	"maps"
@@ -28,9 +29,12 @@ type Log struct {
 	Recent Recent
 }
 
-// Start returns the node's logger. It also sends the logs of libp2p, pubsub, the DHT and the standard library to the same output, in the
-// same format.
-func Start(cfg node.LogConfig) (*slog.Logger, *Log, error) {
+// Start returns the node's logger, which writes to out. It also sends the logs of libp2p, pubsub, the DHT and the standard library
+// there, in the same format.
+func Start(cfg node.LogConfig, out io.Writer) (*slog.Logger, *Log, error) {
+	if err := setOutput(out); err != nil {
+		return nil, nil, err
+	}
 	rest, named := parseGologLevel(os.Getenv("GOLOG_LOG_LEVEL"))
 	logs := &Log{Levels: Levels{format: golog.PlaintextOutput, configured: levelSet{rest: rest, named: named}}}
 	if cfg.Format == "json" {
@@ -84,7 +88,7 @@ func gologConfig(own golog.LogLevel, rest *golog.LogLevel, named map[string]golo
 	}
 	levels := map[string]golog.LogLevel{OwnLogger: own, "p2p-config": construction}
 	maps.Copy(levels, named)
-	return golog.Config{Format: golog.PlaintextOutput, Level: libraries, Stderr: true, SubsystemLevels: levels}
+	return golog.Config{Format: golog.PlaintextOutput, Level: libraries, URL: sinkScheme + ":", SubsystemLevels: levels}
 }
 
 // exempting is a rate-limited handler that lifts the limit for the subsystems that GOLOG_LOG_LEVEL names.
