@@ -7,11 +7,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// What one keeper adopts on one topic under the base limits. Guess: a quarter of an owner's quota. A larger quota raises the first
-// two in proportion.
 const (
-	MaxValues = wire.MaxEntries / 4
-	MaxBytes  = wire.MaxBytes / 4
+	// valueShare is the divisor of its quota that gives the values which one keeper adopts on one topic. Guess.
+	valueShare = 4
+	// MaxValues is the number of those values under the base limits.
+	MaxValues = wire.MaxEntries / valueShare
 
 	// maxTombstones is the number of its own tombstones up to which a keeper copies those that hide nothing. Beyond it an owner drops
 	// its oldest, and would copy them again.
@@ -30,7 +30,7 @@ func budgetOf(v *View, self gossipstate.ID) budget {
 	own, _, _ := v.State.Digest(self)
 	tombstones, _ := v.State.TombstoneSize(self)
 	return budget{
-		values: quota.Entries / wire.MaxEntries * MaxValues, valueBytes: quota.Bytes / wire.MaxBytes * MaxBytes,
+		values: quota.Entries / valueShare, valueBytes: quota.Bytes / valueShare,
 		tombstones: maxTombstones - tombstones.Entries,
 		entries:    quota.Entries*3/4 - int(own.Entries), bytes: quota.Bytes*3/4 - int(own.Bytes),
 	}

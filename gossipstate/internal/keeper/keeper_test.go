@@ -143,8 +143,10 @@ func TestKeysBeyondTheKeepersLimitsAreAtRisk(t *testing.T) {
 	for name, tc := range map[string]struct {
 		writes, own []gossipstate.Mutation
 		full        bool
+		quota       wire.Limits
 		atRisk      int
 	}{
+		"too many for its quota": {writes: many(1505, 1), quota: wire.Limits{Entries: 6000, Bytes: wire.MaxBytes}, atRisk: 5},
 		"too many":               {writes: many(MaxValues+5, 1), atRisk: 5},
 		"too large":              {writes: many(6, 60<<10), atRisk: 2},
 		"memory half full":       {writes: many(2, 1), full: true, atRisk: 2},
@@ -166,7 +168,7 @@ func TestKeysBeyondTheKeepersLimitsAreAtRisk(t *testing.T) {
 			w.wait(time.Hour)
 			for range 2 {
 				v := keeper.view()
-				v.Full = tc.full
+				v.Full, v.Quota = tc.full, tc.quota
 				for more := true; more; more = keeper.Busy() {
 					keeper.commit(keeper.Step(v).Adopt...)
 				}
