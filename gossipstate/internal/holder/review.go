@@ -73,6 +73,14 @@ func (s *Sync) noteMisfit(topic string) {
 	}
 }
 
+// noteUncompared records that the peer's want of this node's own state stays unanswered. The peer then cannot test its copy
+// against that state, which may come from another branch.
+func (s *Sync) noteUncompared(topic string, want wire.Want) {
+	if holdsCopy := want.Generation != 0; holdsCopy {
+		s.noteMisfit(topic)
+	}
+}
+
 // mayBeForked reports whether the two sides may hold different states of an owner under one version. A report names only
 // versions, so it then does not show that either side has all writes of the other.
 func (s *Sync) mayBeForked(topic string) bool {

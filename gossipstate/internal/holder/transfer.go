@@ -119,6 +119,7 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 			continue
 		}
 		if want.Owner == h.Self && !h.Me.Published && !s.Lists {
+			s.noteUncompared(topic, want)
 			continue // this node is about to sign its state again, without keys that others replaced after forgetting it
 		}
 		if want.Owner == h.Self && h.giveUp(h.topics[topic], h.env.Now()) != nil {
