@@ -36,6 +36,7 @@ type write struct {
 	at, expires time.Duration // expires is by the clock of its node
 	due         time.Duration // the true time at which its time to live ends
 	written     uint64        // by the clock of its node
+	version     wire.Version  // of its commit
 	replaces    writeSet      // the writes that its node had seen
 	round       int           // how often the network had settled before
 	withoutList bool          // its node had no access list yet, and so knew no write rule
@@ -101,6 +102,8 @@ type checker struct {
 	lastSigned map[ownKey]gossipstate.Record
 	topVersion wire.Clock  // the highest that any shared key has had
 	rare       []exception // see useRare
+	branches   []*branch   // see history_hidden_revert_test.go
+	forks      []fork
 
 	round      int           // how often the network has settled
 	latestWall time.Duration // see latestWallTime; as of the last change of a clock
@@ -152,6 +155,7 @@ func (c *checker) signed(p *process, pending *gossipstate.Pending) {
 		c.observe(pending.Changed())
 	}
 	c.noteDroppedTombstones(p, pending)
+	c.extendBranches(p.node, pending)
 	if c.strict {
 		c.checkVersionSteps(p, pending)
 	}
@@ -162,7 +166,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 	seen := c.memory[n][m.Key]
 	w := &write{key: m.Key, value: string(m.Value), node: n, at: c.s.Now(), replaces: seen.past.with(seen.value, nil)}
 	if i := slices.IndexFunc(entries, func(e wire.Entry) bool { return e.Key == m.Key }); i >= 0 {
-		w.clock, w.written = entries[i].Clock, entries[i].Written
+		w.clock, w.written, w.version = entries[i].Clock, entries[i].Written, entries[i].Version
 	}
 	if m.Expires != 0 {
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
@@ -217,6 +221,9 @@ func (c *checker) changed(p *process, events []gossipstate.Event, cause holder.C
 		return
 	}
 	c.checked[p] = 0
+	if cause == holder.CauseRecovered {
+		c.endBranches(p.node)
+	}
 	list := accessListOf(p)
 	for _, e := range events {
 		switch was := c.memory[p.node][e.Key]; {

@@ -105,7 +105,7 @@ func (f *fleet) settle() {
 		f.checkWriteSpreads(n)
 	}
 	f.checkFeed()
-	f.round++
+	f.round, f.forks = f.round+1, nil
 }
 
 // awaitFollowerReview gives followers the documented time to give up a lost value after they have dropped its writer. They

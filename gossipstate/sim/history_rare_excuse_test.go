@@ -13,6 +13,7 @@ const (
 	successorAway      exception = "only holder of the successor away"
 	lostDuringRecovery exception = "lost during recovery"
 	recoveryTie        exception = "tie in a recovery"
+	hiddenRevert       exception = "hidden revert"
 	onlyFollowerHadIt  exception = "only a follower had the delete and the value"
 	lateWithoutAccess  exception = "late write of a removed node"
 )
@@ -36,6 +37,8 @@ func (c *checker) excuseRareLoss(p *process, v *write) bool {
 	switch {
 	case v.startsWithout > maxRecoveryRestarts:
 		c.allowLoss(v, c.useRare(lostDuringRecovery))
+	case c.revertHidesLoss(v):
+		c.allowLoss(v, c.useRare(hiddenRevert))
 	case slices.ContainsFunc(c.writes[v.key], isAway):
 		c.noteExcuse(v, c.useRare(successorAway))
 	default:
@@ -49,8 +52,10 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 	v := c.valueOf(r)
 	successors := slices.DeleteFunc(slices.Clone(c.writes[v.key]), func(w *write) bool { return !w.replaces[v] })
 	switch {
-	case len(successors) == 0 && c.hasTie(v):
+	case len(successors) == 0 && c.hadTie(v, was):
 		c.noteExcuse(v, c.useRare(recoveryTie))
+	case c.revertHidesDelete(v):
+		c.allowReturn(v, c.useRare(hiddenRevert))
 	case !c.isLate(v, v):
 		return false
 	case p.node.follows && len(successors) == 0:
@@ -63,10 +68,12 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 	return true
 }
 
-// hasTie reports whether the author of v has given its clock to another write of the key, on a disk that lacked v or that v lacked.
-func (c *checker) hasTie(v *write) bool {
+// hadTie reports whether a node has had another write to which the author of v gave the same clock, on a disk that lacked v or
+// that v lacked. Readers order the two by time, until the author's merge prefers the one that its peers return.
+func (c *checker) hadTie(v *write, was reading) bool {
 	return slices.ContainsFunc(c.writes[v.key], func(w *write) bool {
-		return w != v && w.node == v.node && w.clock == v.clock && !v.replaces[w]
+		isTie := w != v && w.node == v.node && w.clock == v.clock && !v.replaces[w]
+		return isTie && (was.held[w] || was.past[w])
 	})
 }
 

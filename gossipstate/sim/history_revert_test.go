@@ -24,6 +24,8 @@ type savedMachine struct {
 	image        *machineImage
 	memory, disk readings
 	at           time.Duration
+	writes       writeSet // all that had been made
+	since        *branch  // what the node has done since
 }
 
 func (f *fleet) save(n *node) bool {
@@ -31,7 +33,7 @@ func (f *fleet) save(n *node) bool {
 		return false
 	}
 	f.note("", "n%d is saved with its memory", n.index)
-	f.saved[n] = savedMachine{f.s.saveMachine(n), maps.Clone(f.memory[n]), f.disk[n], f.s.Now()}
+	f.saved[n] = savedMachine{f.s.saveMachine(n), maps.Clone(f.memory[n]), f.disk[n], f.s.Now(), f.writesSoFar(), f.newBranch(n)}
 	return true
 }
 
@@ -47,6 +49,7 @@ func (f *fleet) revert(n *node) bool {
 	f.memory[n], f.disk[n] = maps.Clone(from.memory), from.disk
 	f.checked[from.image.proc], f.dirty[n] = 0, true
 	f.excuseLostDisk(f.holders())
+	f.noteFork(n, from)
 	f.s.revertMachine(n, from.image)
 	return true
 }
