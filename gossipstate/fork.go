@@ -35,10 +35,14 @@ func (s *State) noteRewrite(d *Digest, next, old *Entry) {
 	if old == nil || !s.recoverable(old.Key) || succeeds(next, old) {
 		return
 	}
-	if d.Rewritten = d.Version; next.Clock < old.Clock {
+	if d.Rewritten = d.Version; lowers(next, old) {
 		d.Lowered = d.Version
 	}
 }
+
+// lowers reports whether next has a lower clock than old, under a key whose clock decides a merge. Merges often lower the clocks
+// of internal keys, and that must not hide the loss of a client's write.
+func lowers(next, old *Entry) bool { return next.Clock < old.Clock && !Internal(old.Key) }
 
 // rulesOut reports whether the state under d, which has the entry found under the key of e, cannot come from a state that had e
 // at version common. found and e may be nil.
@@ -57,7 +61,7 @@ func rulesOut(d *Digest, found, e *Entry, common Version) bool {
 		return !sameEntry(found, e)
 	case mayHaveGone: // the key may have been created again
 		return false
-	case found.Clock < e.Clock:
+	case lowers(found, e):
 		return d.Lowered <= common
 	case d.Rewritten > common:
 		return false

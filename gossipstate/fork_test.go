@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func TestARevertedOwnerIsRefusedUntilItHasMerged(t *testing.T) {
@@ -103,4 +105,62 @@ func TestTheForkOfAnOwnerThatCannotMergeIsNotRefused(t *testing.T) {
 	m.do(set("beat", "2"))
 	require.NoError(t, m.send(m.state, peer))
 	m.requireExact(t, peer)
+}
+
+func TestALoweredInternalKeyDoesNotHideAFork(t *testing.T) {
+	m := newMortal(t)
+	revert := m.save()
+	m.do(set(LayerPrefix+"x", "stale"))
+	m.do(set(LayerPrefix+"x", "stale"))
+	behind := m.backup()
+	m.do(set("limit", "98"))
+	m.do(set("limit", "99"))
+	ahead := m.backup()
+	revert()
+	m.do(set("limit", "5"))
+	m.do(set("beat", "1"))
+	m.do(set("beat", "2"))
+	m.do(set(LayerPrefix+"x", "running"))
+	m.meet(behind)
+	require.ErrorIs(t, m.send(m.state, ahead), ErrDiverged)
+	m.meet(ahead)
+	require.Equal(t, "99", read(ahead, "limit"))
+}
+
+// A key must be deleted after one history and kept after the other, but the owner and its peer have the same states in both.
+func TestDroppedTombstonesMakeTwoHistoriesEqual(t *testing.T) {
+	run := func(keyIsInSnapshot bool) (ours, theirs [32]byte) {
+		m := newMortal(t)
+		writeAt, drop := m.tick(), func(key string) {
+			m.do(del(key))
+			_, err := m.tryForgetting(m.tick(), ForgetAll)
+			require.NoError(t, err)
+		}
+		write := func(key string) {
+			_, err := m.tryForgetting(writeAt, 0, set(key, "x")) // a revert turns the clock back too
+			require.NoError(t, err)
+		}
+		var revert func()
+		if keyIsInSnapshot {
+			write("key")
+			revert = m.save()
+			drop("key")
+		} else {
+			revert = m.save()
+			write("other")
+			drop("other")
+		}
+		peer := m.backup()
+		if revert(); !keyIsInSnapshot {
+			write("key")
+		}
+		require.Equal(t, "x", read(m.state, "key"))
+		_, ourDigest, _ := m.state.Digest(m.self.ID)
+		_, theirDigest, _ := peer.Digest(m.self.ID)
+		return wire.Sum(ourDigest.Digest), wire.Sum(theirDigest.Digest)
+	}
+	ours, theirs := run(true)
+	otherOurs, otherTheirs := run(false)
+	require.Equal(t, ours, otherOurs)
+	require.Equal(t, theirs, otherTheirs)
 }

@@ -58,6 +58,13 @@ func VersionAt(d *Digest, generation Generation) (version Version) {
 	return version
 }
 
+// Diverges reports whether the lineage of d, a newer digest than the held one, shows that it lacks writes of the held copy.
+// Apply then returns ErrDiverged.
+func (s *State) Diverges(d *Digest) bool {
+	held := s.owners[d.Owner]
+	return held != nil && s.wouldUndo(held, d)
+}
+
 // wouldUndo reports whether replacing held by the newer state under d would lose writes. A generation that was trimmed from d's lineage
 // counts as included: the owner may be gone, and could then never confirm it.
 func (s *State) wouldUndo(held *copyOf, d *Digest) bool {

@@ -10,6 +10,7 @@ import (
 
 // parting describes what two diverged states have in common.
 type parting struct {
+	owner      ID
 	generation Generation // the latest that both include; 0 if there is none
 	// An entry at or below base was there before the two parted. That holds because every change, merges included, puts what it
 	// changes at a version above all that came before.
@@ -29,7 +30,7 @@ func (s *State) partingOf(ours, theirs *copyOf, lost Lost) parting {
 	own := ours.digestOrZero()
 	mine, other := historyOf(&own), historyOf(&theirs.digest)
 	last, before := mine.shared(other)
-	p := parting{generation: last.Generation, base: last.Version}
+	p := parting{owner: theirs.digest.Owner, generation: last.Generation, base: last.Version}
 	if last.Generation > max(mine.settled, other.settled) {
 		p.reverted = slices.Contains(lost.Own, last.Generation)
 		p.mayFork = p.reverted || s.forked(ours, theirs, last.Version)
@@ -61,5 +62,5 @@ func newestEqual(a, b *copyOf) (version Version) {
 
 // isAmbiguous reports whether both states may have a commit with that name.
 func (p *parting) isAmbiguous(commit origin.Source) bool {
-	return p.mayFork && commit.Generation == p.generation && commit.Version > p.base
+	return p.mayFork && commit.Owner == p.owner && commit.Generation == p.generation && commit.Version > p.base
 }

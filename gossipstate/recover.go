@@ -51,7 +51,7 @@ func (s *State) PrepareMerge(self Self, lost Lost, sign wire.Signer, now time.Ti
 		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
 	}
 	m := threeWay{
-		owner: self.ID, ours: p.held, theirs: theirs, parting: s.partingOf(p.held, theirs, lost),
+		ours: p.held, theirs: theirs, parting: s.partingOf(p.held, theirs, lost),
 		now: uint64(now.UnixMilli()), guarded: s.merged.guard != nil,
 	}
 	recovered := Recovered{Reverted: m.reverted}
@@ -113,7 +113,6 @@ func differences(a, b *copyOf) []string {
 // threeWay is a three-way merge of two states of one owner.
 type threeWay struct {
 	parting
-	owner        ID
 	ours, theirs *copyOf // ours is nil when the owner has no state yet
 	now          uint64  // unix ms
 	guarded      bool    // the State has a Guard
@@ -155,6 +154,11 @@ func (m *threeWay) oursWins(ours, theirs *Entry) bool {
 	case a.Author != b.Author, a.Author != m.owner && a.Time() != b.Time():
 		return a.CompareOrigin(b) > 0
 	}
+	ourTime, _ := origin.Written(ours)
+	theirTime, _ := origin.Written(theirs)
+	if ourTime != theirTime {
+		return false // a tie, even if ours was signed again with a higher clock to beat an adopted copy
+	}
 	return succeeds(ours, theirs) && !succeeds(theirs, ours) // ours has withdrawn or adopted that very write
 }
 
@@ -165,7 +169,10 @@ func ends(freed, w origin.Write) bool {
 
 // rank gives a merged shared entry of the owner its place among the writes that readers have seen.
 func (m *threeWay) rank(e *Entry) {
-	if origin.Of(m.owner, e).Copy {
+	if w := origin.Of(m.owner, e); w.Copy {
+		if !e.Tombstone && m.isAmbiguous(w.Source()) { // the owner has signed its own write again, to beat an adopted copy
+			e.Ext = w.WithoutSource()
+		}
 		return
 	}
 	// Readers order an author's writes with the same clock by time, and would otherwise keep the loser of a tie. The winner names

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -320,3 +321,48 @@ func TestNoRestoreWipeOrRevertUndoesWhatAPeerHolds(t *testing.T) {
 		}
 	})
 }
+
+func TestAWriteThatWasSignedAgainStillLosesATie(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("key", "confirmed"))
+	peer := m.backup()
+	m.wipe()
+	m.do(set("key", "default"))
+	m.signAgain("key")
+	m.meet(peer)
+	require.Equal(t, "confirmed", read(peer, "key"))
+}
+
+func TestAMergedCopyNamesNoCommitThatBothBranchesHave(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("old", "x"))
+	revert := m.save()
+	m.do(set("lost", "x"))
+	peer := m.backup()
+	revert()
+	m.do(set("key", "x"))
+	m.signAgain("key")
+	m.state.SetGuard(idleGuard{})
+	m.merge(peer)
+	merged := m.state.Get("key").write()
+	require.Equal(t, Clock(1), merged.Clock)
+	require.Zero(t, merged.Source())
+}
+
+// signAgain replaces a value by a copy with a higher clock, as a keeper does to beat an adopted copy.
+func (m *mortal) signAgain(key string) {
+	r := m.state.Get(key)
+	d, _, _ := m.state.Digest(m.self.ID)
+	ext := r.write().Ext(origin.HistoryOf(&d).SourceOf(r.Entry))
+	m.do(Mutation{Key: key, Value: r.Entry.Value, Written: r.Entry.Written, Clock: r.Entry.Clock + 1, Ext: ext})
+}
+
+// idleGuard is a Guard that keeps nothing.
+type idleGuard struct{}
+
+func (idleGuard) Hold(_, _ Record) Record                { return Record{} }
+func (idleGuard) TombstoneRank(*Entry) int               { return 0 }
+func (idleGuard) TombstoneLimit(_ *Entry, usual int) int { return usual }
+func (idleGuard) StoredClock(string) Clock               { return 0 }
+func (idleGuard) NoteDroppedTime(uint64)                 {}
+func (idleGuard) DroppedTime() uint64                    { return 0 }

@@ -81,7 +81,7 @@ type Digest struct {
 	Status     Status
 	Lineage    Lineage // the earlier generations that this state includes; empty if not given
 	// Rewritten is the latest version that has replaced an entry by another write without a higher clock, or 1 if none has.
-	// It is 0 if the owner does not merge forks. Lowered is the latest that has replaced one with a lower clock, or 0.
+	// It is 0 if the owner does not merge forks. Lowered is the latest that has lowered the clock of a client's key, or 0.
 	Rewritten, Lowered Version
 
 	// The owner's beat chain. These fields are set only on the topic "members", and are zero elsewhere.

@@ -39,6 +39,9 @@ func (t *topic) refusesObsolete(u *wire.Update, from wire.ID) bool {
 	if held, _, ok := t.state.Digest(d.Owner); !t.cfg.KeepsKeys || t == t.members || (ok && d.Compare(&held) <= 0) {
 		return false
 	}
+	if t.state.Diverges(d) {
+		return false // the state refuses it. Its sources may name other commits than those that this node has received.
+	}
 	found, c := t.obsoleteIn(u), t.refused[d.Owner]
 	if len(found) > 0 {
 		c = t.noteRefused(d, found)

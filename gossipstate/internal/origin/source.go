@@ -110,6 +110,12 @@ func (w Write) WithSource(source Source) []byte {
 	return ext
 }
 
+// WithoutSource returns the ext of the copy w without its source.
+func (w Write) WithoutSource() []byte {
+	w.Copy = false
+	return w.Ext(Source{})
+}
+
 // encode returns three varints, followed by the owner unless that is the author.
 func (s Source) encode(author wire.ID) []byte {
 	b := binary.AppendUvarint(nil, uint64(s.Generation))
