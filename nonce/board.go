@@ -444,11 +444,14 @@ func (j *job) tally() {
 	j.done, j.changed, j.shrunk = j.counted(), false, false
 }
 
+// hasResultsOf reports whether the worker's results are as many as it had when it wrote s.
+func (r *record) hasResultsOf(s *Segment) bool { return s.Results <= len(r.found) }
+
 // recount updates the job's totals from the record of one worker.
 func (j *job) recount(r *record) {
 	var runs []Range
 	for _, s := range r.segments {
-		if s.Results <= len(r.found) {
+		if r.hasResultsOf(&s.Segment) {
 			runs = append(runs, s.Cells.runs...)
 		}
 	}

@@ -350,7 +350,7 @@ func (j *job) found() []Result {
 }
 
 // Said returns the records that worker has published for job id, from which a restarted worker resumes. ended reports whether it has
-// published an end record.
+// published an end record. A segment is empty while some of its results are missing, because its cells must then be searched again.
 func (b *Board) Said(id JobID, worker ID) (lease Lease, hasLease bool, segments map[int]RangeSet, found []Result, ended bool) {
 	j := b.jobs[id]
 	if j == nil || j.workers[worker] == nil {
@@ -359,7 +359,9 @@ func (b *Board) Said(id JobID, worker ID) (lease Lease, hasLease bool, segments 
 	r := j.workers[worker]
 	segments = make(map[int]RangeSet, len(r.segments))
 	for n, s := range r.segments {
-		segments[n] = s.Cells
+		if segments[n] = s.Cells; !r.hasResultsOf(&s.Segment) {
+			segments[n] = RangeSet{}
+		}
 	}
 	return r.lease, r.hasLease, segments, slices.Clone(r.found), r.hasEnd
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -72,4 +73,41 @@ func TestAnUnfinishedJobContinuesFromKeysThatArriveAfterTheStart(t *testing.T) {
 		require.Len(t, await(t, again, id).Found, 2)
 		require.Less(t, again.Counters().Tried, uint64(4500), "60 of 100 cells were done")
 	})
+}
+
+// A merge decides each key by itself, so it can combine the results of one branch with the done cells of the other.
+func TestARevertedWorkerLosesNoResult(t *testing.T) {
+	for name, recovered := range map[string][]nonce.Part{
+		"all keys are recovered":            {nonce.PartLease, nonce.PartFound, nonce.PartDone},
+		"only the results are recovered":    {nonce.PartFound},
+		"only the done cells are recovered": {nonce.PartDone},
+	} {
+		for _, beforeMerge := range []time.Duration{0, 10 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", beforeMerge), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					n := newNetwork()
+					submitter, p := n.start(t, 2, func(c *Config) { c.Enabled = false }), n.start(t, 1)
+					id := submit(t, submitter, sleepJob(nonce.All, 3, 20, 50, 99))
+					settle(2*time.Second + 500*time.Millisecond)
+					saved := n.wipe(p)
+					runFromSnapshot := func(d time.Duration) {
+						require.NoError(t, (&node{network: n, self: p.cfg.Self}).Put(t.Context(), saved...))
+						p = n.start(t, 1)
+						settle(d)
+					}
+					runFromSnapshot(time.Minute)
+					lost := slices.DeleteFunc(n.wipe(p), func(w Write) bool {
+						k, err := nonce.ParseKey(w.Key)
+						return err != nil || !slices.Contains(recovered, k.Part)
+					})
+
+					runFromSnapshot(beforeMerge)
+					require.NoError(t, p.node.Put(t.Context(), lost...))
+					got := await(t, submitter, id)
+					require.Equal(t, nonce.Done, got.State)
+					require.Len(t, got.Found, 4)
+				})
+			})
+		}
+	}
 }
