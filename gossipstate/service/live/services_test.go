@@ -140,6 +140,41 @@ func TestRegistrationsAndMaintenanceSurviveANewDisk(t *testing.T) {
 	})
 }
 
+func TestRegistrationsOnBothSidesOfARevertSurvive(t *testing.T) {
+	record := service.Record{}.Redefined(service.Definition{Name: "lost", Port: 1}.WithDefaults(), false)
+	for name, c := range map[string]struct {
+		lost []gossipstate.Mutation
+		want string
+	}{
+		"a registration and a removal are lost": {
+			lost: []gossipstate.Mutation{
+				{Key: service.Prefix + "lost", Value: record.Encode()}, {Key: service.Prefix + "old", Delete: true},
+			},
+			want: "db:healthy lost:healthy web:healthy",
+		},
+		"only another key is lost": {lost: []gossipstate.Mutation{{Key: "key"}}, want: "db:healthy old:healthy web:healthy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := layertest.New(t, 2, advertised)
+				reverted, holder := cluster.Nodes[0], cluster.Nodes[1]
+				a := attach(t, reverted, Config{Configured: []service.Definition{db}, RunCommand: passes})
+				b := attach(t, holder, Config{})
+				require.NoError(t, a.Register(t.Context(), service.Definition{Name: "old", Port: 1}))
+				awaitStatuses(t, b, "db:healthy old:healthy")
+
+				cluster.Partition(reverted)
+				reverted.GiveLostWrites(holder, c.lost...)
+				require.NoError(t, a.Register(t.Context(), web))
+				cluster.Heal()
+				layertest.Within(t, time.Minute, "the node merges", func() bool { return reverted.Reverts() == 1 })
+				awaitStatuses(t, b, c.want)
+				awaitStatuses(t, a, c.want)
+			})
+		})
+	}
+}
+
 func TestFirstCatalogFollowsTheFirstSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := layertest.New(t, 1, advertised)

@@ -32,6 +32,8 @@ import (
 // Latency is the one-way delay of every packet.
 const Latency = 10 * time.Millisecond
 
+const networkName = "test"
+
 // Cluster is a network of replicas. It ends with its test.
 type Cluster struct {
 	Nodes []*Node
@@ -118,7 +120,7 @@ func (c *Cluster) Follow(n *Node) *Node {
 
 // config returns the settings that all nodes of a cluster begin with.
 func config() replica.Config {
-	cfg := replica.DefaultConfig("test")
+	cfg := replica.DefaultConfig(networkName)
 	cfg.Secret = gate.Secret{}.Encode()
 	return cfg
 }
