@@ -103,7 +103,8 @@ func (n testNet) backUp(name string) []byte {
 	return store
 }
 
-// startAlone starts a stopped node on a port that no peer knows, and without any peer that it knows.
+// startAlone starts a stopped node on a port that no peer knows, and without bootstrap peers. The node still dials the members
+// that its store lists, so it stays alone only on an empty store.
 func (n testNet) startAlone(name string) {
 	n.t.Helper()
 	require.NoError(n.t, os.RemoveAll(filepath.Join(n.l.home(name), "peers.json")))
@@ -115,8 +116,8 @@ func (n testNet) startAlone(name string) {
 	require.NoError(n.t, err)
 }
 
-// startAloneOn replaces the store of a node, which then takes writes and restarts before it meets its peers again. Its
-// new keys must stay. A write must lose to a confirmed one that the store lacks, unless it has a higher version.
+// startAloneOn replaces the store of a node, which then takes writes at once and restarts. Its new keys must stay. A write must
+// lose to a confirmed one that the store lacks, unless it has a higher version. It has one if the node has already recovered the key.
 func (h *history) startAloneOn(name string, store []byte) {
 	h.t.Helper()
 	tied := fmt.Sprint("app/tied/", h.writes)
