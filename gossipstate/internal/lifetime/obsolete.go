@@ -130,8 +130,21 @@ func (t *topic) isObsolete(w *sourced) bool {
 	case !w.Live() && t.predatesMark(arriving): // the tombstone counts as received
 	case t.received(w) == noEvidence, t.precedesHidden(w, shown):
 		return false
+	case t.isOfLostBranch(w, shown):
+		return false
 	}
 	return !t.holdsUnshown(w.Record)
+}
+
+// isOfLostBranch reports whether the value w cannot have been replaced, although a mark covers it. This node still shows an earlier
+// value, and knows of no dropped tombstone that could have ended w. The mark then describes another branch of a reverted owner.
+func (t *topic) isOfLostBranch(w *sourced, shown gossipstate.Record) bool {
+	if _, held := t.state.Item(w.source.Owner); held || !w.Live() || !shown.Live() {
+		return false
+	}
+	clock := writeOf(w.Record).Clock
+	followsShown := clock > shown.Entry.Clock && isNewer(w.Record, shown)
+	return followsShown && clock > t.state.DroppedClock()
 }
 
 // isSameValue reports whether a and b are values of one write, whatever time they rank by.

@@ -24,3 +24,18 @@ func TestAWriteOfADivergedStateIsNotObsolete(t *testing.T) {
 		require.Equal(t, obsolete, a.topics["main"].refusesObsolete(u, author.id))
 	}
 }
+
+func TestAMarkDoesNotMakeTheSuccessorOfTheShownValueObsolete(t *testing.T) {
+	for droppedClock, obsolete := range map[wire.Clock]bool{1: false, 2: true} {
+		a, author, reverted := newAuthority(t), newSigner(1), newSigner(2)
+		a.edit(a.access.Grant(author.id, gossipstate.RoleMember))
+		a.edit(a.access.Grant(reverted.id, gossipstate.RoleMember))
+		a.receive(author, gossipstate.Mutation{Key: "k", Value: []byte("old"), Written: 1000})
+		main := a.topics["main"]
+		main.receipts.add(mark{Owner: reverted.id, Generation: 1, Version: 2, Newest: 3000, Keys: filterBit("k")})
+		main.state.RaiseDroppedClock(droppedClock)
+
+		lost := gossipstate.Record{Owner: reverted.id, Entry: &wire.Entry{Key: "k", Clock: 2, Written: 2000}}
+		require.Equal(t, obsolete, main.isObsolete(&sourced{lost, origin.Source{Owner: reverted.id, Generation: 1, Version: 1}}))
+	}
+}
