@@ -30,7 +30,8 @@ func (r *Replica) Storage(ctx context.Context) (s Storage, err error) {
 const diskPatience = 30 * time.Second
 
 // awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
-// take a slow disk for a failure, and serves reads. It runs no other command, so the caller finds the state as it left it.
+// take a slow disk for a failure. It also serves reads, and passes on pushes. It runs no other command, so the caller finds all copies
+// as it left them.
 func (t *loop) awaitDisk(write func() error) error {
 	if !t.view.Me.Beating() {
 		return write()
@@ -42,9 +43,23 @@ func (t *loop) awaitDisk(write func() error) error {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
 	for time.Since(t.storing) < diskPatience {
+		t.flushPushes(time.Now())
+		var frames, ownMessages chan func(*loop)
+		if t.view.CanPostpone() {
+			frames = t.r.pushFrames
+		}
+		if t.writing { // other commits, such as those of a recovery, may follow a state that must not be published
+			ownMessages = t.r.ownMessages
+		}
 		select {
 		case err := <-done:
 			return err
+		case f := <-frames:
+			f(t)
+		case f := <-ownMessages:
+			f(t)
+		case <-t.pushTimer.C:
+			t.pushAt = time.Time{}
 		case f := <-t.r.reads:
 			f(t)
 		case f := <-t.r.beatFrames:

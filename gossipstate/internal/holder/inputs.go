@@ -57,6 +57,7 @@ type Inputs interface {
 	ReceiveRumor(tt *Topic, v *wire.Verified, from wire.ID, now time.Time) bool
 	ReceivePush(tt *Topic, v *wire.Verified, signed *wire.PushMessage, from wire.ID, now time.Time) bool
 	ReceivePushedUpdate(tt *Topic, v *wire.Verified, from wire.ID, now time.Time)
+	ApplyPostponed()
 
 	// Connections, syncs and pulls. Package syncer passes the frames of a sync to its Sync.
 	AddLink(peer wire.ID, salt wire.Salt) *Link
