@@ -103,7 +103,7 @@ func TestRumorsFromAPlainPubsubAreReceivedAndValidated(t *testing.T) {
 
 func TestRumorFloodIsRateLimitedPerOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const flood = 500
+		const flood, seconds, burst = 2000, 2, policy.RumorBurst * policy.SteadyRate / policy.RumorRate
 		s := besiege(t)
 		s.p.join(s.n)
 		for i := range flood {
@@ -114,7 +114,7 @@ func TestRumorFloodIsRateLimitedPerOwner(t *testing.T) {
 		}
 		synctest.Wait()
 		taken := s.n.count(CountApplied, "rumor") + s.n.count(CountDropped, "gap")
-		require.LessOrEqual(t, taken, uint64(policy.RumorBurst+policy.RumorRate+5))
+		require.LessOrEqual(t, taken, uint64(burst+seconds*policy.SteadyRate+5))
 		require.NotZero(t, s.n.count(CountDropped, "over_rate"))
 		s.withstood(t)
 	})

@@ -42,7 +42,7 @@ func (p *process) publish(t *topic) {
 	p.Meter.Queued(p.cpu.waited, now)
 	out := p.NextMessage(t.Topic, now)
 	if out.Update == nil {
-		t.quiet = now.Add(t.window.Wait(0, 0, out.MayBurst, now))
+		t.quiet = now.Add(t.window.Wait(0, 0, out.Window, out.MayBurst, now))
 		return
 	}
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(out.Update), at: p.s.clock}
@@ -55,11 +55,11 @@ func (p *process) publish(t *topic) {
 		p.s.fail("node %d published a rumor of %d bytes", p.node.index, len(r.data))
 	}
 	if out.Push {
-		t.quiet = now.Add(max(out.Rest, t.window.Wait(1, 0, out.MayBurst, now)))
+		t.quiet = now.Add(max(out.Rest, t.window.Wait(1, 0, out.Window, out.MayBurst, now)))
 		p.Push(t.Topic, r.pushed(), out.Update, now)
 		return
 	}
-	t.quiet = now.Add(t.window.Wait(policy.RumorLoad(out.Update, len(r.data)), 0, out.MayBurst, now))
+	t.quiet = now.Add(t.window.Wait(policy.RumorLoad(out.Update, len(r.data)), 0, out.Window, out.MayBurst, now))
 	t.seen.add(r.number)
 	p.forward(r, nil, 0)
 }

@@ -336,3 +336,11 @@ func own(b []byte) []byte {
 	}
 	return bytes.Clone(b)
 }
+
+// EntryBytes returns the sum of EncodedSize over the entries of u.
+func (u *Update) EntryBytes() (size int) {
+	for i := range u.Entries {
+		size += EncodedSize(&u.Entries[i])
+	}
+	return size
+}

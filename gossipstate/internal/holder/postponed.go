@@ -27,14 +27,7 @@ type postponed struct {
 func (p *postponed) add(v *wire.Verified, input func(now time.Time)) {
 	const overhead = 1 << 10 // of a decoded digest and its signatures
 	p.inputs, p.newest = append(p.inputs, input), v
-	p.bytes += overhead + entryBytes(v.Update())
-}
-
-func entryBytes(u *wire.Update) (size int) {
-	for i := range u.Entries {
-		size += wire.EncodedSize(&u.Entries[i])
-	}
-	return size
+	p.bytes += overhead + v.Update().EntryBytes()
 }
 
 func (h *Holder) awaitDisk(write func() error) error {

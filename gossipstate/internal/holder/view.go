@@ -19,7 +19,8 @@ import (
 // View answers questions about a Holder's state. It has no Driver, and its methods change nothing but caches. They may therefore be
 // called at any time in the driver's goroutine, even while an input waits for the disk.
 type View struct {
-	postponed postponed
+	postponed   postponed
+	steadyOffer steadyOffer
 
 	cfg  Config
 	Self gossipstate.ID

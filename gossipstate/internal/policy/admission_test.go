@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -43,18 +42,46 @@ func TestANearlyFullNodeRequestsOnlyTheStateOfMembersAndByName(t *testing.T) {
 	require.Zero(t, a.Capacity(full, now))
 }
 
+// messageOf returns an update with a value of the given size.
+func messageOf(owner byte, size int) *wire.Update {
+	return &wire.Update{Digest: wire.Digest{Owner: wire.ID{owner}, Version: 1}, Entries: []wire.Entry{{Value: make([]byte, size)}}}
+}
+
 func TestRumorsAreLimitedPerOwnerAndTopic(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	a, owner := admissionStartedAt(now), gossipstate.ID{1}
+	a, large := admissionStartedAt(now), messageOf(1, 50_000)
 	for range RumorBurst {
-		require.True(t, a.AllowRumor("main", owner, now))
+		require.True(t, a.AllowRumor("main", large, now))
 	}
 	a.Maintain(false, now)
-	require.False(t, a.AllowRumor("main", owner, now))
-	require.True(t, a.AllowRumor("other", owner, now))
-	require.True(t, a.AllowRumor("main", gossipstate.ID{2}, now))
+	require.False(t, a.AllowRumor("main", messageOf(1, 1), now))
+	require.True(t, a.AllowRumor("other", large, now))
+	require.True(t, a.AllowRumor("main", messageOf(2, 1), now))
 	a.Maintain(false, now.Add(time.Minute))
 	require.Empty(t, a.rumors)
+}
+
+func TestOnlySmallChangesAreAcceptedAtTheSteadyRate(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic string
+		u     *wire.Update
+		rate  int
+	}{
+		"small":           {"main", messageOf(1, 100), SteadyRate},
+		"medium":          {"main", messageOf(1, SteadyBytes), SteadyRate / 2},
+		"large":           {"main", messageOf(1, 50_000), RumorRate},
+		"an announcement": {"main", &wire.Update{Digest: wire.Digest{Version: 7}, Previous: 7}, RumorRate},
+		"on members":      {wire.Members, messageOf(1, 100), RumorRate},
+	} {
+		now := time.Unix(1e9, 0)
+		a, accepted := admissionStartedAt(now), 0
+		for a.AllowPush(c.topic, c.u, true, now) {
+		}
+		for a.AllowPush(c.topic, c.u, true, now.Add(time.Second)) {
+			accepted++
+		}
+		require.Equal(t, c.rate, accepted, name)
+	}
 }
 
 func TestAnOwnerIsEstablishedAfterHalfOfTheUptimeOrAnHour(t *testing.T) {

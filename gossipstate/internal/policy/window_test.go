@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -39,12 +40,26 @@ func TestBurstsAreSentAtOnceWithinTheReceiversLimit(t *testing.T) {
 	now, receiver := time.Unix(1_700_000_000, 0), rate.NewLimiter(RumorRate, RumorBurst)
 	for sent := 1; sent < 1000; sent++ {
 		require.True(t, receiver.AllowN(now, 1))
-		wait := w.Wait(100, 0, true, now)
+		wait := w.Wait(100, 0, PublishEvery, true, now)
 		require.True(t, sent >= PublishBurst || wait == BurstGap, "rumor %d", sent)
 		now = now.Add(wait)
 	}
 	now = now.Add(time.Second)
-	require.Equal(t, BurstGap, w.Wait(100, 0, true, now))
-	require.Equal(t, PublishEvery, w.Wait(100, 0, false, now))
-	require.Equal(t, 2*PublishEvery, w.Wait(LargeRumor, 0, true, now))
+	require.Equal(t, BurstGap, w.Wait(100, 0, PublishEvery, true, now))
+	require.Equal(t, PublishEvery, w.Wait(100, 0, PublishEvery, false, now))
+	require.Equal(t, 2*PublishEvery, w.Wait(LargeRumor, 0, PublishEvery, true, now))
+}
+
+func TestAnyMixOfWindowsStaysWithinTheReceiversLimit(t *testing.T) {
+	var w RumorWindow
+	now, rng := time.Unix(1_700_000_000, 0), rand.New(rand.NewPCG(1, 2))
+	receiver := admissionStartedAt(now)
+	for range 100_000 {
+		u := messageOf(1, []int{10, 10, 5000, 50_000}[rng.IntN(4)])
+		require.True(t, receiver.AllowPush("main", u, true, now))
+		now = now.Add(w.Wait(1, 0, time.Duration(Cost("main", u))*SteadyEvery, true, now))
+		if rng.IntN(100) == 0 {
+			now = now.Add(time.Duration(rng.IntN(1000)) * time.Millisecond)
+		}
+	}
 }

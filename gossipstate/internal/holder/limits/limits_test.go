@@ -20,17 +20,17 @@ func FuzzParseLimits(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		l := Parse(value)
 		require.True(t, l.Entries >= wire.MaxEntries && l.Entries <= wire.MaxLargeEntries && l.Bytes >= wire.MaxBytes && l.Bytes <= wire.MaxLargeBytes)
-		require.Equal(t, l, Parse(Encode(l, false, 0)))
+		require.Equal(t, l, Parse(Encode(l, false, false, 0)))
 	})
 }
 
 func TestSmallestLimits(t *testing.T) {
 	self, member, own := wire.ID{1}, wire.ID{2}, wire.Domain{Large: true}.Limits()
 	for advertised, want := range map[string]wire.Limits{
-		string(Encode(own, true, 1<<20)): own,
-		"10000 9999999999":               {Entries: 10000, Bytes: own.Bytes},
-		"1 1":                            wire.BaseLimits(),
-		"":                               wire.BaseLimits(),
+		string(Encode(own, true, true, 1<<20)): own,
+		"10000 9999999999":                     {Entries: 10000, Bytes: own.Bytes},
+		"1 1":                                  wire.BaseLimits(),
+		"":                                     wire.BaseLimits(),
 	} {
 		smallest, limiting := Smallest(self, own, maps.All(map[wire.ID][]byte{self: nil, member: []byte(advertised)}))
 		require.Equal(t, want, smallest, advertised)

@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+)
+
+// writeSteadily makes n write for 10 s, and returns the number of its messages in the last 5 s, after any burst.
+func (n *node) writeSteadily(t *testing.T, perSecond int) (messages int) {
+	var before uint64
+	for i := range 10 * perSecond {
+		if i == 5*perSecond {
+			before = n.published()
+		}
+		n.set(t, "price", fmt.Sprint(i))
+		time.Sleep(time.Second / time.Duration(perSecond))
+	}
+	return int(n.published() - before)
+}
+
+// feedOfOpenNetwork returns two members, and a follower of the second.
+func feedOfOpenNetwork(t *testing.T) (writer, server, follower *node) {
+	c := newCluster(t)
+	writer, server, follower = c.start(), c.start(), c.start(asFollower())
+	c.line(writer, server, follower)
+	time.Sleep(30 * time.Second)
+	return writer, server, follower
+}
+
+func TestEachChangeOfASteadyWriterLeavesAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 150
+		writer, server, follower := feedOfOpenNetwork(t)
+		require.Equal(t, 5*rate, writer.writeSteadily(t, rate))
+		time.Sleep(50 * time.Millisecond)
+		for _, n := range []*node{server, follower} {
+			require.Equal(t, fmt.Sprint(10*rate-1), n.get(t, "price"))
+			require.Zero(t, n.count(CountDropped, "over_rate"))
+		}
+	})
+}
+
+func TestSteadyWriterBatchesWhileAMemberDoesNotAdvertiseTheRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := besiege(t)
+		s.p.join(s.n) // it has no description
+		require.InDelta(t, 5*policy.RumorRate, s.n.writeSteadily(t, 60), 1)
+	})
+}
+
+func TestSteadyWriterBatchesWhileAnotherMemberServesAFollowerOfAnEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		writer, _, follower := feedOfOpenNetwork(t)
+		follower.bare.RemoveStreamHandler(follower.steadyProtocol())
+		time.Sleep(5 * time.Second)
+		require.InDelta(t, 5*policy.RumorRate, writer.writeSteadily(t, 60), 1)
+		follower.kill()
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, 5*60, writer.writeSteadily(t, 60))
+	})
+}
