@@ -136,7 +136,7 @@ func TestAFloodOfRumorsDoesNotDelayOtherWrites(t *testing.T) {
 		medianLatency := func(key string, meanwhile func()) time.Duration {
 			var took []time.Duration
 			for i := range 5 {
-				for range 200 {
+				for range 400 {
 					meanwhile()
 					time.Sleep(time.Millisecond)
 				}

@@ -39,7 +39,8 @@ func (h *Holder) awaitDisk(write func() error) error {
 // CanPostpone reports whether the driver may pass on another frame of a push stream during AwaitDisk.
 func (v *View) CanPostpone() bool { return v.postponed.bytes < maxPostponed }
 
-// ApplyPostponed applies the pushes that have arrived during AwaitDisk. A driver that has passed any must call it before the next input.
+// ApplyPostponed applies the pushes that have arrived during AwaitDisk. A driver that has passed any must call it when the input
+// that has caused the commit returns.
 func (h *Holder) ApplyPostponed() {
 	for p := &h.postponed; len(p.inputs) > 0; {
 		input := p.inputs[0]

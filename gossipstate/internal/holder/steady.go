@@ -18,7 +18,7 @@ const (
 	slowFollowerAfter = 2 * time.Second
 	// slowFollowerFor is how long a follower still counts after it has gone.
 	slowFollowerFor = time.Minute
-	// fullLinkFor is the first policy.Crowding of a single link. Each attempt delays its peer by a second or so.
+	// fullLinkFor is the first policy.Crowding of a single link. Each attempt delays its peer by a second or two.
 	fullLinkFor = time.Minute
 )
 
