@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -36,8 +37,9 @@ func (n *node) deleteLarge(t *testing.T, prefix string, count int) {
 	}
 }
 
+// loggingTo bypasses the queue, so that the log is complete when a call of the node returns.
 func loggingTo(log *strings.Builder) nodeOption {
-	return withConfig(func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) })
+	return withConfig(func(cfg *Config) { cfg.Logger = new(callback.Queue).Logger(slog.NewTextHandler(log, nil)) })
 }
 
 func TestAFullNodeAndItsWriterBothReportItUntilRoomIsFreed(t *testing.T) {
