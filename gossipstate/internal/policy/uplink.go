@@ -17,9 +17,6 @@ const (
 	minSamples = 3
 	// spreadTime is how long the other peers are given to fetch a copy from the one that has received it.
 	spreadTime = flowIdle
-	// doubtAfter is how long a peer of a leaf waits without progress until the leaf tests whether its uplink is really the slow part.
-	// Guess.
-	doubtAfter = 2 * TransferTurn
 	// waiterFor is how long a peer that has stopped asking is remembered. Guess.
 	waiterFor = time.Minute
 )
@@ -103,9 +100,9 @@ func (u *Uplink) Admits(f Fetch, isLeaf bool, now time.Time) bool {
 	switch {
 	case u.turn == key:
 		delete(u.waiters, key)
-		u.followTurn(f, isLeaf, now)
+		u.followTurn(f, now)
 		return true
-	case isLeaf && now.Sub(w.since) < doubtAfter:
+	case isLeaf:
 		return false
 	case u.together == 0, u.together >= SlowRate:
 		return true
@@ -154,15 +151,12 @@ func (u *Uplink) giveTurn(key Key, holds wire.Version, now time.Time) {
 
 // followTurn takes a request of the peer with the turn. Once that peer has a new copy, or has been sent more than enough for one, the
 // others must get it soon.
-func (u *Uplink) followTurn(f Fetch, isLeaf bool, now time.Time) {
+func (u *Uplink) followTurn(f Fetch, now time.Time) {
 	advanced := f.Holds != u.turnHolds
 	if !advanced && u.turnBytes <= 2*f.Size {
 		return
 	}
 	u.turnHolds, u.turnBytes = f.Holds, 0
-	if isLeaf { // the peer's link may become slower than it was for this copy
-		u.alone, u.samplesAlone = 0, 0
-	}
 	for key, w := range u.waiters {
 		hasThatCopy := advanced && key.Topic == f.Topic && w.holds >= f.Holds
 		if w.dueAt.IsZero() && !hasThatCopy {

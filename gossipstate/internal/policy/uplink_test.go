@@ -56,9 +56,10 @@ func TestOnePeerFetchesForAllThatItReaches(t *testing.T) {
 }
 
 func TestLongTransferKeepsItsTurn(t *testing.T) {
-	helper, other := &fetcher{rate: uplinkRate}, &fetcher{rate: 1} // it adds nothing to the total rate
+	helper, other := &fetcher{rate: uplinkRate}, &fetcher{rate: uplinkRate}
 	fetchFor(300, 300*uplinkRate, helper, other)
 	require.NotZero(t, other.holds)
+	require.Zero(t, other.bytes)
 }
 
 func TestNoPeerKeepsALeafsWritesFromTheOthers(t *testing.T) {
@@ -66,7 +67,6 @@ func TestNoPeerKeepsALeafsWritesFromTheOthers(t *testing.T) {
 		"it reaches no other peer":  {rate: uplinkRate},
 		"it fetches another topic":  {rate: uplinkRate, topic: "logs"},
 		"it never completes a copy": {rate: uplinkRate, forgets: true},
-		"its own link is slow":      {rate: uplinkRate / 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			second, third := &fetcher{group: 1, rate: uplinkRate}, &fetcher{group: 2, rate: uplinkRate}
