@@ -31,6 +31,15 @@ func (d *Dialer) backOff(ctx context.Context, t *target, ends int) {
 	}
 }
 
+// pause waits for as long as Config.Paused holds and t is not connected by other means.
+func (d *Dialer) pause(ctx context.Context, t *target) {
+	defer t.setBackingOff(false)
+	for ctx.Err() == nil && !d.connected(t) && d.cfg.Paused != nil && d.cfg.Paused() {
+		t.setBackingOff(true)
+		d.awaitConnection(ctx, t, shortageCheck)
+	}
+}
+
 func (t *target) setBackingOff(backingOff bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -50,6 +50,10 @@ type Config struct {
 	// to a full bootstrap peer; a smaller one merges networks sooner when they have no other peer in common.
 	SpareBackoff time.Duration
 
+	// Paused reports whether the node needs no bootstrap peer at all, so that none is dialled. It may be called concurrently
+	// at any time. If it is nil, the Dialer never pauses.
+	Paused func() bool
+
 	// Foreign returns a message that names the peer and explains why this node cannot use it although it is reachable,
 	// for example because it belongs to another network. Such a peer does not count as connected. The result is "" if
 	// the peer is usable or that is not known yet. Foreign may be called concurrently at any time. If it is nil, all
@@ -283,6 +287,7 @@ func (d *Dialer) keep(ctx context.Context, t *target) {
 			ends++
 			d.backOff(ctx, t, ends)
 		}
+		d.pause(ctx, t)
 		if ctx.Err() != nil {
 			return
 		}

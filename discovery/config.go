@@ -41,6 +41,10 @@ type Config struct {
 	// The default is false, which leaves that to the application's connection manager.
 	OwnsHost bool
 
+	// Paused reports whether the host needs no neighbours at present, so that none is dialled. It may be called at any time. The
+	// default is nil, which never pauses.
+	Paused func() bool
+
 	// Low is the low watermark for neighbours. Below it the node dials candidates and runs lookups in quick succession.
 	// If it has chosen fewer than half of Low neighbours itself, it also looks for more, with exponential backoff. The
 	// default is 4 and the range is 1 to Target.

@@ -29,6 +29,9 @@ import (
 // dialTimeout bounds the dial of all addresses of one candidate. The transports try them in sequence, for 5 s each.
 const dialTimeout = 15 * time.Second
 
+// pauseCheck is how often a connector asks whether Config.Paused still holds.
+const pauseCheck = 2 * time.Second
+
 // protectTag keeps the connection manager from trimming the neighbours that this node chose.
 const protectTag = "p2pnode/chosen"
 
@@ -149,8 +152,10 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 		case <-repair.C:
 			c.table.forget(time.Now(), c.link)
 			c.table.compact(time.Now())
-			c.dial(ctx, c.table.repair(time.Now(), c.link))
-			c.dropIdle(ctx)
+			if !c.isPaused() {
+				c.dial(ctx, c.table.repair(time.Now(), c.link))
+				c.dropIdle(ctx)
+			}
 			repair.Reset(jitter(c.cfg.MendInterval))
 		case <-due.C:
 		case <-shed:
@@ -175,9 +180,15 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 	}
 }
 
+func (c *connector) isPaused() bool { return c.cfg.Paused != nil && c.cfg.Paused() }
+
 // fill dials one candidate for each missing neighbour, and sets the timer due to when the next candidate may be
 // dialled.
 func (c *connector) fill(ctx context.Context, due *time.Timer) {
+	if c.isPaused() {
+		due.Reset(pauseCheck)
+		return
+	}
 	missing := c.cfg.Low - int(c.count.neighbours.Load()) - c.dialing
 	taken := c.table.choose(missing, time.Now(), c.link)
 	c.dial(ctx, taken)
@@ -388,7 +399,10 @@ func (c *connector) peers() []peer.ID {
 	return slices.DeleteFunc(c.host.Network().Peers(), c.isOutsider)
 }
 
-// speaks reports whether id supports any protocol of this network.
+// followerServices are those that a follower has too. It chooses its node by itself, and is of no use as a neighbour.
+var followerServices = []string{"sync", "access", "secret"}
+
+// speaks reports whether id supports any protocol of this network that only nodes have.
 func (c *connector) speaks(id peer.ID) bool {
 	if c.isOutsider(id) {
 		return false
@@ -402,7 +416,8 @@ func (c *connector) speaks(id peer.ID) bool {
 	}
 	prefix := Rendezvous(c.cfg.Network) + "/"
 	for _, p := range protocols {
-		if strings.HasPrefix(string(p), prefix) {
+		rest, ours := strings.CutPrefix(string(p), prefix)
+		if service, _, _ := strings.Cut(rest, "/"); ours && !slices.Contains(followerServices, service) {
 			return true
 		}
 	}
