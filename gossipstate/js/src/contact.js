@@ -4,8 +4,9 @@ import { InviteError } from './invite.js'
 
 /**
  * - `syncing`: the client has not yet synced with a node that is current.
- * - `current`: it is connected to a node that reported itself current in the latest sync, and no sync has failed since.
- * - `cut-off`: it was current, but may now be missing changes.
+ * - `current`: it is connected to a node that reported itself current in the latest sync, no sync has failed since, and `asOf`
+ *   is recent.
+ * - `cut-off`: it was current, but may now be missing changes, for example because it cannot keep up.
  * - `not-admitted`: a node of a private network has refused it, and no sync has succeeded since.
  *
  * @typedef {'syncing' | 'current' | 'cut-off' | 'not-admitted'} ContactState
@@ -23,6 +24,9 @@ export function reportsCurrent(contact) {
   return ![SYNCING, EMPTY, CUT_OFF, NOT_ADMITTED].includes(contact)
 }
 
+/** How long two consecutive syncs may take together while the client stays current, in ms. */
+export const SYNC_ALLOWANCE = 15_000
+
 /** A node of a private network has said that the client is not a member, and that its topic is not published. */
 export class NotAdmittedError extends Error {
   name = 'NotAdmittedError'
@@ -31,6 +35,8 @@ export class NotAdmittedError extends Error {
 export class Contact {
   /** @type {ContactState} */
   state = 'syncing'
+  /** @type {number | undefined} when the latest complete sync with a current node began, as Unix time in ms */
+  asOf
   #wasCurrent = false
   #onChange
 
@@ -42,7 +48,7 @@ export class Contact {
   /**
    * Records a complete sync.
    *
-   * @param {boolean} current Whether the node is current.
+   * @param {boolean} current Whether the node is current, and the sync was quick enough.
    */
   synced(current) {
     this.#wasCurrent ||= current

@@ -32,6 +32,8 @@ import { validName } from './wire.js'
  * @property {Map<string, (peer: any, message: any) => any>} topicValidators
  * @property {(topic: string) => void} subscribe
  * @property {(topic: string) => void} unsubscribe
+ * @property {() => string[]} [getTopics]
+ * @property {(topic: string) => PeerId[]} [getSubscribers]
  */
 
 /**
@@ -42,7 +44,8 @@ import { validName } from './wire.js'
  * @property {string} [topic] The topic to follow; default "main".
  * @property {(string | Multiaddr)[]} [peers] Multiaddrs of nodes, or what `p2pnode id --addrs` prints. The client uses one until it fails or is not current,
  *   and then the next. Default: the peers that libp2p is connected to.
- * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
+ * @property {boolean} [discover] Whether to use the addresses that members publish, to move to the nearest one and when `peers` fail;
+ *   default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
  *   A published topic needs neither a grant nor an invite.
  * @property {string} [invite] A token from `p2pnode access invite`. It makes the client a member, and sets the defaults of `network`,
@@ -212,6 +215,11 @@ export class Follower {
       onTime: (time) => this.#clock.follow(time),
       onChange: () => this.#refresh(),
       discover: options.discover ?? true,
+      sharesTopic: ({ remotePeer }) => {
+        const shared = /** @type {PubSub | undefined} */ (options.pubsub ?? libp2p.services.pubsub)
+        const others = shared?.getTopics?.().filter((name) => name !== gossipTopic || !pubsub) ?? []
+        return others.some((name) => shared?.getSubscribers?.(name).some((peer) => peer.equals(remotePeer)))
+      },
       onSync: (error) => {
         this.#synced = !error
         if (error instanceof MemoryFullError) {
@@ -258,6 +266,14 @@ export class Follower {
    */
   get contact() {
     return this.#contact.state
+  }
+
+  /**
+   * The time on this machine's clock as of which the copy is complete, as Unix time in ms: it has all that a current node had then.
+   * It is undefined before the first sync with such a node.
+   */
+  get asOf() {
+    return this.#contact.asOf
   }
 
   /** Whether the latest sync succeeded, even with a node that is cut off. See also `contact`. */

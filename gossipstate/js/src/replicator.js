@@ -6,10 +6,12 @@ import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
 import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
 import { memberAddresses, usableAddresses } from './addresses.js'
-import { NotAdmittedError } from './contact.js'
+import { acquire, release } from './connections.js'
+import { NotAdmittedError, SYNC_ALLOWANCE } from './contact.js'
 import { describe } from './errors.js'
 import { NotServedError, PUBLIC_LISTS } from './feed.js'
 import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
+import { Mover } from './nearest.js'
 
 /**
  * @import { Connection, Libp2p, PeerId } from '@libp2p/interface'
@@ -26,6 +28,7 @@ import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
  * @property {string} topic
  * @property {Multiaddr[]} peers
  * @property {boolean} discover
+ * @property {(connection: Connection) => boolean} sharesTopic Reports whether the application has another gossipsub topic with the peer.
  * @property {number} interval
  * @property {import('./invite.js').Invite} [invite]
  * @property {boolean} byLink Whether the settings come from a link, so that the client expects no grant.
@@ -49,6 +52,8 @@ const MAX_REFUSED_BACKOFF = 5_000
 /** Replaces MAX_BACKOFF while the state exceeds maxMemory, because each attempt downloads it again. */
 const MAX_FULL_BACKOFF = 300_000
 const DIAL_TIMEOUT = 10_000
+/** The time that any sync gets before the client counts as behind. A browser may have delayed its start by a minute. */
+const MIN_SYNC_TIME = 2_000
 /** How long the client keeps asking for a change that a rumor announced. A node forwards such a rumor before it has the change. */
 const REPAIR_TIME = 5_000
 /** How long nodes must omit an owner before the client drops it. A node that has just started may not hold it yet. */
@@ -99,6 +104,8 @@ export class Replicator {
   #lastRumor = Promise.resolve()
   /** Whether a node has served the client as a reader. */
   #hasRead = false
+  /** @type {{ connection: Connection, settle: (accepted: boolean) => void } | undefined} a nearer node that waits for its trial */
+  #offer
   #waiting = 0
   #due = false
   #wake = () => {}
@@ -121,22 +128,25 @@ export class Replicator {
   /** @param {AbortSignal} signal */
   async run(signal) {
     const closed = (/** @type {CustomEvent<Connection>} */ event) => {
-      if (event.detail !== this.#connection) return
+      if (event.detail !== this.#connection || event.detail === this.#offer?.connection) return
       this.#settings.contact.lost()
       this.#syncSoon()
     }
     this.#libp2p.addEventListener('connection:close', closed)
     signal.addEventListener('abort', () => this.#wake())
     if (this.#settings.invite || this.#settings.byLink) await this.#skipUndialable(signal)
+    const moving = this.#settings.discover && this.#newMover(signal).run(signal)
     while (!signal.aborted) {
+      await this.#tryOffer(signal)
       this.#due = false
       let maxBackoff = MAX_BACKOFF
       try {
-        const current = await this.#syncCompletely(signal)
+        const { current, fresh } = await this.#syncInTime(signal)
         signal.throwIfAborted()
         if (current) this.#stay()
         else this.#moveOn()
-        this.#settings.contact.synced(current && this.#connection?.status === 'open')
+        this.#settings.contact.synced(fresh && this.#connection?.status === 'open')
+        this.#due ||= current && !fresh
         this.#settings.onSync(undefined)
       } catch (error) {
         if (signal.aborted) break
@@ -154,6 +164,43 @@ export class Replicator {
       if (this.#failures === 0 && !this.#due && !this.#behind()) await this.#sleep(this.#settings.interval - MIN_PAUSE, signal, true)
     }
     this.#libp2p.removeEventListener('connection:close', closed)
+    this.#offer?.settle(false)
+    await moving
+  }
+
+  /** @param {AbortSignal} signal */
+  #newMover(signal) {
+    return new Mover(this.#libp2p, {
+      present: () => this.#settings.contact.state === 'current' ? this.#connection : undefined,
+      others: () => this.#learnedAddresses(),
+      sharesTopic: this.#settings.sharesTopic,
+      switchTo: (connection) => new Promise((settle) => {
+        if (signal.aborted) return settle(false)
+        this.#offer = { connection, settle }
+        this.#syncSoon()
+      }),
+    })
+  }
+
+  /**
+   * Syncs with the node that the mover has offered, and stays there if that is current. A failure goes unnoticed by the application.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #tryOffer(signal) {
+    const offer = this.#offer, former = { connection: this.#connection, targets: this.#targets }
+    if (!offer) return
+    this.#connection = undefined
+    this.#targets = [offer.connection.remoteAddr]
+    const accepted = offer.connection.status === 'open' && await this.#syncInTime(signal).then(({ fresh }) => fresh, () => false)
+    const left = accepted ? former.connection : this.#connection
+    if (!accepted) {
+      this.#connection = former.connection
+      this.#targets = former.targets
+    }
+    if (left && left !== this.#connection) release(left, this, this.#settings.sharesTopic)
+    this.#offer = undefined
+    offer.settle(accepted)
   }
 
   /** Keeps the present node, and ends the backoff. */
@@ -294,14 +341,17 @@ export class Replicator {
    * addresses of members, which may all be unreachable from here.
    */
   async #nextRound() {
-    const { topic, discover } = this.#settings, libp2p = this.#libp2p, signal = AbortSignal.timeout(DIAL_TIMEOUT)
-    const dialable = (/** @type {Multiaddr} */ address) => libp2p.isDialable(address, { signal }), learned = []
-    if (discover && this.#source) {
-      learned.push(...await memberAddresses(this.#view, topic, this.#source, dialable))
-      learned.push(...await usableAddresses(this.#referred, this.#source, dialable))
-    }
+    const learned = await this.#learnedAddresses()
     const own = this.#applicationPeers(), next = own.findIndex((peer) => peer.toString() === this.#lastTarget) + 1
     return [...own.slice(next), ...own.slice(0, next), ...learned.flatMap((address, i) => own.length > 0 ? [address, own[i % own.length]] : [address])]
+  }
+
+  /** Returns some addresses that members publish, or that the latest greeting has named. */
+  async #learnedAddresses() {
+    const { topic, discover } = this.#settings, source = this.#source, signal = AbortSignal.timeout(DIAL_TIMEOUT)
+    if (!discover || !source) return []
+    const dialable = (/** @type {Multiaddr} */ address) => this.#libp2p.isDialable(address, { signal })
+    return [...await memberAddresses(this.#view, topic, source, dialable), ...await usableAddresses(this.#referred, source, dialable)]
   }
 
   /** Returns the configured addresses, or else libp2p's peers and the address of the first node among them. */
@@ -312,21 +362,40 @@ export class Replicator {
   }
 
   /**
-   * Fetches all that the present node has, and reports whether that node is current on the topic.
+   * Runs syncCompletely, and ends the state current as soon as the copy has become too old meanwhile.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #syncInTime(signal) {
+    const { contact, interval } = this.#settings
+    const left = (contact.asOf ?? 0) + interval + SYNC_ALLOWANCE - Date.now()
+    const timer = setTimeout(() => contact.lost(), Math.min(Math.max(left, MIN_SYNC_TIME), SYNC_ALLOWANCE))
+    try {
+      const { current, asked } = await this.#syncCompletely(signal)
+      if (current) contact.asOf = asked
+      return { current, fresh: current && Date.now() - asked <= SYNC_ALLOWANCE }
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+
+  /**
+   * Fetches all that the present node has. It reports whether that node is current on the topic, and when the last stream began.
    *
    * @param {AbortSignal} signal
    */
   async #syncCompletely(signal) {
     const began = Date.now()
-    let result = await this.#sync(signal)
+    let asked = began, result = await this.#sync(signal)
     while (!result.complete) {
       await this.#sleep(MIN_PAUSE / 5, signal)
+      asked = Date.now()
       result = await this.#sync(signal)
     }
     if (result.current) this.#view.synced(began, result.report)
     this.#settings.onChange()
     this.#due ||= result.current && !result.report && this.#view.needsSync(Date.now())
-    return result.current
+    return { current: result.current, asked }
   }
 
   /**
@@ -441,10 +510,10 @@ export class Replicator {
   #reason(connection, cause) {
     if (!connection) return describe(cause)
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
-    return connection.status === 'open' || cause instanceof NotServedError
-      ? describe(cause)
-      : "the connection was closed; the client needs the link that 'p2pnode link' prints, an invite, " +
-        `or 'p2pnode access grant ${this.#libp2p.peerId}'`
+    if (connection.status === 'open' || cause instanceof NotServedError) return describe(cause)
+    if (this.#source || connection.status === 'aborted') return 'the connection was lost' // it was served, or has given up by itself
+    return "the connection was closed; the client needs the link that 'p2pnode link' prints, an invite, " +
+      `or 'p2pnode access grant ${this.#libp2p.peerId}'`
   }
 
   /**
@@ -457,7 +526,7 @@ export class Replicator {
     signal.addEventListener('abort', abort)
     try {
       signal.throwIfAborted()
-      return this.#failures === 0 && this.#connection?.status === 'open' ? this.#connection : await this.#libp2p.dial(target, { signal: dial.signal })
+      return this.#failures === 0 && this.#connection?.status === 'open' ? this.#connection : await acquire(this.#libp2p, target, this, dial.signal)
     } catch (error) {
       throw dial.signal.aborted ? new Error(`it did not answer within ${DIAL_TIMEOUT / 1000} s: check the address and any firewall`) : error
     } finally {

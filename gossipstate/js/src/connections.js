@@ -1,0 +1,40 @@
+// Records which connections the followers have opened and use, so that none closes a connection that serves anything else.
+
+/** @import { Connection, Libp2p } from '@libp2p/interface' */
+
+/** The protocols that libp2p and a follower run on any connection to a node. */
+const OWN_PROTOCOLS = ['/p2pnode/', '/meshsub/', '/ipfs/id/', '/ipfs/ping/']
+
+/** @type {WeakMap<Connection, Set<object>>} the users of each connection that a follower has opened */
+const opened = new WeakMap()
+
+/**
+ * Returns a connection to target, which user then holds until release.
+ *
+ * @param {Libp2p} libp2p
+ * @param {Parameters<Libp2p['dial']>[0]} target
+ * @param {object} user
+ * @param {AbortSignal} signal
+ */
+export async function acquire(libp2p, target, user, signal) {
+  const before = libp2p.getConnections()
+  const connection = await libp2p.dial(target, { signal })
+  if (!before.includes(connection) && !opened.has(connection)) opened.set(connection, new Set())
+  opened.get(connection)?.add(user)
+  return connection
+}
+
+/**
+ * Closes a connection that a follower has opened, unless another user or protocol needs it.
+ *
+ * @param {Connection} connection
+ * @param {object} user
+ * @param {(connection: Connection) => boolean} sharesTopic Reports whether it carries a gossipsub topic other than the user's.
+ */
+export function release(connection, user, sharesTopic) {
+  const users = opened.get(connection)
+  users?.delete(user)
+  const isForeign = (/** @type {{ protocol?: string }} */ { protocol }) => protocol && !OWN_PROTOCOLS.some((own) => protocol.startsWith(own))
+  if (users?.size !== 0 || connection.streams.some(isForeign) || sharesTopic(connection)) return
+  connection.close().catch((error) => connection.abort(error))
+}
