@@ -42,6 +42,7 @@ type specClient struct {
 	copies  map[string]map[string]*specCopy // by topic and owner
 	parts   map[string]*specParts           // by topic and owner, concatenated
 	resumed int                             // wants that had a cursor
+	wasCut  bool                            // it has abandoned a stream between two parts, as after a reset
 
 	in  msgio.Reader
 	out msgio.Writer
@@ -178,6 +179,10 @@ func (c *specClient) fetchTopic(topic string) (more bool, err error) {
 		}
 		if err := c.take(topic, f.GetUpdate().GetUpdate()); err != nil {
 			return false, err
+		}
+		if f.GetUpdate().GetUpdate().GetMore() && !c.wasCut {
+			c.wasCut = true
+			return true, nil
 		}
 	}
 }

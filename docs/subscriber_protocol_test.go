@@ -76,9 +76,7 @@ func TestSubscriberRecipeReadsAnOpenNetworkAndAFeed(t *testing.T) {
 
 				n.setMany(10_000)
 				requireSameKeys()
-				if name == "feed" {
-					require.NotZero(t, c.resumed, "the state should exceed one answer")
-				}
+				require.NotZero(t, c.resumed)
 			})
 		})
 	}

@@ -2,6 +2,7 @@ package gossipstate
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
@@ -29,9 +30,24 @@ func (s *State) Updates(want wire.Want, maxBytes int) []Update {
 // SelectUpdates is Updates in two steps. It only finds the entries, and returns the sum of their sizes. build sorts and copies them,
 // which takes far longer. It may be called once, from any goroutine, and later changes of s do not affect it.
 func (s *State) SelectUpdates(want wire.Want, maxBytes int) (build func() []Update, bytes int) {
+	selected := s.Select(want)
+	return func() []Update { return slices.Collect(selected.Parts(maxBytes)) }, selected.Bytes
+}
+
+// Selection holds the entries that answer a want. Later changes of the State do not affect it.
+type Selection struct {
+	Entries, Bytes int // their number, and the sum of their sizes
+
+	head     *Update // nil if there is nothing to send
+	overhead int
+	found    []ranked
+}
+
+// Select finds the entries of Updates, without sorting or copying them.
+func (s *State) Select(want wire.Want) Selection {
 	c := s.owners[want.Owner]
 	if c == nil || want.Generation == c.digest.Generation && want.Version == c.digest.Version {
-		return func() []Update { return nil }, 0
+		return Selection{}
 	}
 	from := want.Version
 	forked := from == c.digest.Version && want.Generation != c.digest.Generation
@@ -43,14 +59,38 @@ func (s *State) SelectUpdates(want wire.Want, maxBytes int) (build func() []Upda
 		at = nil
 	}
 	found, bytes := c.after(from, at)
-	head, overhead := Update{Signed: c.signed, Digest: c.digest, Previous: from}, c.overhead()
-	return func() []Update { return split(head, overhead, sortedEntries(found), maxBytes) }, bytes
+	head := &Update{Signed: c.signed, Digest: c.digest, Previous: from}
+	return Selection{Entries: len(found), Bytes: bytes, head: head, overhead: c.overhead(), found: found}
+}
+
+// Parts yields what Updates returns, and copies the entries of one part at a time. Any one goroutine may use it.
+func (sel Selection) Parts(maxBytes int) iter.Seq[Update] {
+	return func(yield func(Update) bool) {
+		if sel.head == nil {
+			return
+		}
+		sortRanked(sel.found)
+		part, start, size := *sel.head, 0, sel.overhead
+		for i, r := range sel.found {
+			n := wire.EncodedSize(r.entry)
+			if size+n > maxBytes && i > start || i-start == wire.MaxEntries {
+				if part.Entries, part.More = copyEntries(sel.found[start:i]), true; !yield(part) {
+					return
+				}
+				start, size = i, sel.overhead
+			}
+			size += n
+		}
+		part.Entries, part.More = copyEntries(sel.found[start:]), false
+		yield(part)
+	}
 }
 
 // since returns every entry with a version above from, in (version, key) order.
 func (c *copyOf) since(from Version) []Entry {
 	found, _ := c.after(from, nil)
-	return sortedEntries(found)
+	sortRanked(found)
+	return copyEntries(found)
 }
 
 // ranked refers to an entry of a sealed tree, which never changes. It is small enough to sort quickly.
@@ -72,36 +112,22 @@ func (c *copyOf) after(from Version, at *wire.Cursor) (found []ranked, bytes int
 	return found, bytes
 }
 
-// sortedEntries copies the entries in (version, key) order.
-func sortedEntries(found []ranked) []Entry {
+// sortRanked establishes (version, key) order.
+func sortRanked(found []ranked) {
 	slices.SortFunc(found, func(a, b ranked) int {
 		if a.version != b.version {
 			return cmp.Compare(a.version, b.version)
 		}
 		return strings.Compare(a.entry.Key, b.entry.Key)
 	})
+}
+
+func copyEntries(found []ranked) []Entry {
 	entries := slices.Grow([]Entry(nil), len(found))
 	for _, r := range found {
 		entries = append(entries, *r.entry)
 	}
 	return entries
-}
-
-// split returns copies of head among which the entries are divided. Each takes overhead bytes besides its entries.
-func split(head Update, overhead int, entries []Entry, maxBytes int) []Update {
-	var parts []Update
-	start, size := 0, overhead
-	for i := range entries {
-		n := wire.EncodedSize(&entries[i])
-		if size+n > maxBytes && i > start || i-start == wire.MaxEntries {
-			head.Entries, head.More = entries[start:i:i], true
-			parts = append(parts, head)
-			start, size = i, overhead
-		}
-		size += n
-	}
-	head.Entries, head.More = entries[start:], false
-	return append(parts, head)
 }
 
 // reach is how many bytes of earlier changes a rumor repeats, so that the next rumor usually repairs a lost or reordered one. Guess: a

@@ -172,7 +172,22 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 		r.AddProblems(p)
 		r.Add(p.Check("readers"))
 	}
+	if len(list.Lagging) > 0 {
+		p := laggingProblem(list.Lagging)
+		r.AddProblems(p)
+		r.Add(p.Check("readers"))
+	}
 	return err
+}
+
+func laggingProblem(lagging []peer.AddrInfo) feature.Problem {
+	const maxNamed = 10
+	named := convert(lagging[:min(len(lagging), maxNamed)], func(p peer.AddrInfo) string { return fmt.Sprint(p.ID, " at ", p.Addrs[0]) })
+	if more := len(lagging) - maxNamed; more > 0 {
+		named = append(named, fmt.Sprintf("and %d more", more))
+	}
+	return feature.Warn(codeReadersLag, "these readers or subscribers cannot keep up with the changes: "+strings.Join(named, ", "),
+		"they need faster links, or the topic fewer changes; if all lag, check this node's uplink")
 }
 
 // unheldTopics returns the published topics that neither this member nor any live one holds.

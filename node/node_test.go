@@ -82,14 +82,14 @@ func (n *running) plainAddress() string {
 	return fmt.Sprintf("%s/p2p/%s", n.Info().Listen[0], n.Info().ID)
 }
 
-func (n *running) topic(t *testing.T) *replica.Topic {
+func (n *running) topic(t testing.TB) *replica.Topic {
 	t.Helper()
 	topic, err := n.Topic("")
 	require.NoError(t, err)
 	return topic
 }
 
-func deadline(t *testing.T) context.Context {
+func deadline(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
@@ -97,7 +97,7 @@ func deadline(t *testing.T) context.Context {
 }
 
 // awaitValue watches until key has value.
-func (n *running) awaitValue(t *testing.T, key, value string) {
+func (n *running) awaitValue(t testing.TB, key, value string) {
 	t.Helper()
 	for e, err := range n.topic(t).Watch(deadline(t), key) {
 		require.NoError(t, err)

@@ -44,6 +44,7 @@ type simFeed struct {
 	access string
 	net    *quicnet.Network
 	lost   sync.Map // the IP addresses whose packets are lost
+	far    sync.Map // the IP addresses to and from which packets take longer, and by how much
 	hosts  int
 	path   *shrinkingPath // nil unless the hosts should discover the MTU
 
@@ -60,19 +61,24 @@ type simMember struct {
 	cfg Config
 }
 
-func startSimFeed(t *testing.T, access string, size int) *simFeed {
-	return startSimFeedOn(t, nil, access, size)
+func startSimFeed(t *testing.T, access string, size int, configure ...func(member int, cfg *Config)) *simFeed {
+	return startSimFeedOn(t, nil, access, size, configure...)
 }
 
-func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int) *simFeed {
+func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int, configure ...func(member int, cfg *Config)) *simFeed {
 	s := &simFeed{t: t, access: access, path: path}
 	s.net = quicnet.New(t, func(p *simnet.Packet) time.Duration {
+		delay := 10 * time.Millisecond
 		for _, addr := range []net.Addr{p.From, p.To} {
-			if _, lost := s.lost.Load(addr.(*net.UDPAddr).IP.String()); lost {
+			ip := addr.(*net.UDPAddr).IP.String()
+			if _, lost := s.lost.Load(ip); lost {
 				return quicnet.Lost
 			}
+			if more, far := s.far.Load(ip); far {
+				delay += more.(time.Duration)
+			}
 		}
-		return 10 * time.Millisecond
+		return delay
 	})
 	for i := range size {
 		cfg := localConfig(t, fmt.Sprint("member-", i))
@@ -84,6 +90,9 @@ func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int) 
 			cfg.Network.Bootstrap = []string{s.members[0].address()}
 		default:
 			cfg.Network.Invite = s.invite(InviteOptions{}).Encode()
+		}
+		for _, change := range configure {
+			change(i, &cfg)
 		}
 		s.members = append(s.members, &simMember{cfg: cfg})
 		s.startMembers(s.members[i])
@@ -240,10 +249,12 @@ type simSubscriber struct {
 	ip   string
 	host host.Host
 	stop func()
+	node *running // nil unless it is a node
 
 	mu     sync.Mutex
 	causes map[string][]replica.Cause // by key
 	states []replica.ContactState
+	topic  *replica.Reader // nil until it has one
 }
 
 func (s *simFeed) addSubscriber(kind string, key crypto.PrivKey) *simSubscriber {
@@ -276,7 +287,7 @@ func (sub *simSubscriber) start() {
 			cfg.Network.Link = link.String()
 		}
 		n := startWith(t, cfg, Options{transport: new(sub.transport())})
-		sub.host, closeHost = n.bare, n.stop
+		sub.node, sub.host, closeHost = n, n.bare, n.stop
 		topic := &n.topic(t).Reader
 		tasks.Go(func() { sub.record(ctx, topic) })
 	} else {
@@ -391,6 +402,9 @@ func (sub *simSubscriber) listen(ctx context.Context, h host.Host, _ invite.Link
 
 // record follows topic until ctx ends.
 func (sub *simSubscriber) record(ctx context.Context, topic *replica.Reader) {
+	sub.mu.Lock()
+	sub.topic = topic
+	sub.mu.Unlock()
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	watch.Go(func() {

@@ -161,6 +161,7 @@ type Attachment struct {
 
 	Replica              Replica       // nil for a host that only runs diagnostics, and holds no state
 	Readers, Subscribers *readers.Pool // nil likewise
+	Lags                 *readers.Lags // nil likewise
 }
 
 type attachment struct {
@@ -282,6 +283,7 @@ func (g *Gate) Prune() {
 	a, now := g.attached.Load(), time.Now()
 	if a.holdsState {
 		a.freeClosedSubscribers()
+		a.Lags.Prune(a.isConnected, now)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

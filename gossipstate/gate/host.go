@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 )
 
 // Guard wraps h so that the protocols that use the result serve only members: streams from and to a peer wait until it
@@ -100,6 +102,14 @@ func FanOut(h host.Host) {
 	if guarded, ok := h.(*guardedHost); ok {
 		guarded.gate.fansOut.Store(true)
 	}
+}
+
+// LagsOf returns the record of lagging readers that the replica behind the gate of h keeps, or nil if there is none.
+func LagsOf(h host.Host) *readers.Lags {
+	if guarded, ok := h.(*guardedHost); ok {
+		return guarded.gate.attached.Load().Lags
+	}
+	return nil
 }
 
 // Within returns the result of wrap for the bare host of h, behind the guards of h.

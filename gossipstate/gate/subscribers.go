@@ -13,19 +13,22 @@ import (
 )
 
 // AddSubscriber exempts the connections of p from the host's limit of peers. It closes those for which there is no slot, so that nodes
-// can still connect. It does nothing unless p is admitted, or if the replica has no slots at all.
-func (g *Gate) AddSubscriber(p peer.ID) {
+// can still connect. It does nothing unless p is admitted, or if the replica has no slots at all. It reports whether it
+// closes any.
+func (g *Gate) AddSubscriber(p peer.ID) (refused bool) {
 	a := g.attached.Load()
 	if !a.holdsState || a.Subscribers.Max() == 0 || !g.Admits(p) {
-		return
+		return false
 	}
 	a.freeClosedSubscribers()
 	for _, c := range a.Host.Network().ConnsToPeer(p) {
 		if _, refusal := a.Subscribers.Add(c, false); refusal != nil && refusal != readers.LimitStreams {
 			g.noteRefusedReader(a.Subscribers, c, refusal)
 			g.spawn(func(context.Context) { _ = c.CloseWithError(network.ConnResourceLimitExceeded) })
+			refused = true
 		}
 	}
+	return refused
 }
 
 // RemoveSubscriber frees the slots of a peer that has turned out to be a node.

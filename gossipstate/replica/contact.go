@@ -26,7 +26,8 @@ const (
 	// ContactCurrent means that the node has synced the topic and receives its changes, or is a network of one.
 	ContactCurrent ContactState = "current"
 	// ContactCutOff means that the node has lost most other members to silence, or has no path to most live holders.
-	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current.
+	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current,
+	// and while it cannot keep up: see Contact.Behind.
 	// A Replica is also cut off while it lacks state that exceeds its memory budget or its limits: see Contact.Err.
 	ContactCutOff ContactState = "cut-off"
 	// ContactNotAdmitted means that a node or the access list has said that this node is not admitted,
@@ -42,6 +43,12 @@ type Contact struct {
 	Empty   bool      // the node has never had the topic's state, not even in an earlier process
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
+	// AsOf is the time, on this machine's clock, as of which the copy of a Follower or a reader is complete: it has all that a current
+	// member had then. It is zero before the first sync with such a member, and in a member.
+	AsOf time.Time `json:",omitzero"`
+	// Behind reports that a Follower or a reader has a member that is current, but cannot keep up with it: AsOf is older than
+	// Config.AntiEntropy and 15 s.
+	Behind bool `json:",omitzero"`
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
 	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff, if a reader's topic is not
 	// published, or if it has no authorities and is refused.
@@ -69,6 +76,8 @@ func (c Contact) String() string {
 		return c.Err.Error()
 	case c.State == ContactCurrent:
 		return "topic " + c.Topic + " is current"
+	case c.Behind:
+		return "this node cannot keep up with the changes of topic " + c.Topic
 	case c.State == ContactNotAdmitted:
 		return "the network has not admitted this node"
 	case c.State == ContactCutOff && missing == "":
@@ -177,6 +186,7 @@ func (r *Replica) publishContacts(view *holder.View, fault error, failure string
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
 	for name, result := range view.Contact.Results {
 		c := Contact{Topic: name, State: contactStates[result.State], Empty: view.Empty(name), Last: result.Last, Err: fault}
+		c.AsOf, c.Behind = result.AsOf, result.Behind
 		switch c.Reader = reader; {
 		case fault != nil:
 		case result.Incomplete:

@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/nearest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -27,15 +28,35 @@ import (
 // feedPause is the shortest time between two rounds of syncs. Guess.
 const feedPause = 250 * time.Millisecond
 
+// maxFeedMembers leaves a choice among the members that have not been probed yet.
+const maxFeedMembers = 2 * nearest.MaxProbed
+
 // ErrTooManyReaders means that the members which a reader has reached serve as many readers as their limits allow.
 var ErrTooManyReaders = errors.New("too many readers")
 
 // feedState is what the feed streams of a reader have shown.
 type feedState struct {
-	fetching  bool     // a member has accepted the stream that is running
-	published []string // according to the member that has refused this node last; nil if it named none
-	replaced  bool     // the member that has answered last has other authorities than this node
-	limited   error    // wraps ErrTooManyReaders; nil once a member has had room
+	fetching  bool      // a member has accepted the stream that is running
+	published []string  // according to the member that has refused this node last; nil if it named none
+	replaced  bool      // the member that has answered last has other authorities than this node
+	limited   error     // wraps ErrTooManyReaders; nil once a member has had room
+	limitedAt time.Time // since when
+
+	members map[wire.ID][]multiaddr.Multiaddr // those that it has met or been referred to, up to maxFeedMembers
+}
+
+// noteMember records a member. At the limit it replaces a random one that is not connected.
+func (t *loop) noteMember(p peer.ID, addrs []multiaddr.Multiaddr) {
+	id, err := OwnerOf(p)
+	if err != nil || !t.r.gate.Admits(p) {
+		return
+	}
+	t.feed.members[id] = addrs
+	for other := range t.feed.members {
+		if len(t.feed.members) > maxFeedMembers && !t.r.isConnected(PeerOf(other)) {
+			delete(t.feed.members, other)
+		}
+	}
 }
 
 // IsReader reports whether this node reads published topics without being a member. It then refuses all writes.
@@ -113,12 +134,15 @@ func (r *Replica) readFeed(ctx context.Context, p peer.ID) (g session.Greeting, 
 		return g, err
 	}
 	defer s.Framer.Release()
+	id, _ := linkID(p) // no list names the zero ID
+	if err := r.do(ctx, func(t *loop) { s.Sync = t.holder.NewSync(id) }); err != nil {
+		return g, err
+	}
 	if g, err = s.AskFeed(); err != nil || g.Status != session.StatusReader {
 		return g, err
 	}
-	id, _ := linkID(p) // no list names the zero ID
 	if err := r.do(ctx, func(t *loop) {
-		s.Sync, t.feed.fetching = t.holder.NewSync(id), true
+		t.feed.fetching = true
 		t.redial.endOutage(time.Now())
 	}); err != nil {
 		return g, err
@@ -151,10 +175,14 @@ func (t *loop) feedEnded(p peer.ID, g session.Greeting, err error) {
 	t.noteRoom(p, g)
 	if g.Status == session.StatusReader || g.Status == session.StatusFull {
 		t.rememberNode(p)
+		t.noteMember(p, t.redial.known.find(p).info.Addrs)
 		t.rememberReferrals(g.Peers)
 	}
 	if t.view.HasRead() {
 		t.noteFirstSync()
+	}
+	if t.view.Contact.Results[wire.Members].Behind {
+		t.r.readFeedsSoon()
 	}
 	if err != nil && !t.r.isConnected(p) {
 		t.connectionLost(p) // a relay may have ended the connection in the middle of a transfer
@@ -181,6 +209,9 @@ func (t *loop) noteRoom(p peer.ID, g session.Greeting) {
 	}
 	limited := fmt.Errorf("%w: member %s %s", ErrTooManyReaders, p, cause)
 	if t.feed.limited == nil {
+		t.feed.limitedAt = time.Now()
+	}
+	if t.feed.limited == nil && !t.view.FollowsAllTopics() { // otherwise it has only tried a nearer member
 		t.r.log.Warn("a member does not serve this reader; trying others", "error", limited)
 	}
 	t.feed.limited = limited
@@ -188,7 +219,7 @@ func (t *loop) noteRoom(p peer.ID, g session.Greeting) {
 
 // limitError returns an ErrTooManyReaders or nil. The other members have Config.FirstSync to serve this reader.
 func (t *loop) limitError(now time.Time) error {
-	if outage := t.redial.since; outage.IsZero() || now.Sub(outage) < t.r.cfg.FirstSync {
+	if t.view.FollowsAllTopics() || t.feed.fetching || now.Sub(t.feed.limitedAt) < t.r.cfg.FirstSync {
 		return nil
 	}
 	return t.feed.limited
@@ -203,6 +234,7 @@ func (t *loop) rememberReferrals(texts []string) {
 		}
 	}
 	for id, addrs := range named {
+		t.noteMember(id, addrs)
 		if known := t.redial.known.find(id); known != nil && known.chosen {
 			continue
 		}

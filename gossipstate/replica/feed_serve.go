@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -19,6 +20,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	readerfeed "github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/syncer"
@@ -28,7 +31,7 @@ import (
 
 // All are guesses.
 const (
-	maxFeedStreams = 128 // of all readers together
+	maxFeedStreams = 128 // that are being answered; as many again may be of peers that have yet to get a slot
 	maxReferred    = 4   // members that a greeting names
 	maxReferAddrs  = 16  // for each of them
 )
@@ -92,8 +95,9 @@ func (r *Replica) isListedMember() bool {
 
 // serveFeed handles a feed stream, which any peer may open.
 func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
-	defer r.feedStreams.Add(-1)
-	if r.feedStreams.Add(1) > maxFeedStreams || !r.readers.AllowStream(stream.Conn()) {
+	hasSlot := sync.OnceFunc(func() { r.slotlessFeeds.Add(-1) })
+	defer hasSlot()
+	if r.slotlessFeeds.Add(1) > maxFeedStreams || !r.readers.AllowStream(stream.Conn()) {
 		r.counters.one(CountReaders, "stream_refused")
 		stream.Reset()
 		return
@@ -101,7 +105,7 @@ func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 	ctx, cancel := progress.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	defer resetWith(ctx, stream)()
-	if err := r.answerFeed(ctx, stream); !errors.Is(err, io.EOF) {
+	if err := r.answerFeed(ctx, stream, hasSlot); !errors.Is(err, io.EOF) {
 		r.counters.one(CountReaders, "sync_failed")
 		stream.Reset()
 		return
@@ -109,8 +113,8 @@ func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
 	stream.Close()
 }
 
-// answerFeed answers requests until the peer closes the stream, and then returns io.EOF.
-func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
+// answerFeed answers requests until the peer closes the stream, and then returns io.EOF. hasSlot is that of greet.
+func (r *Replica) answerFeed(ctx context.Context, stream network.Stream, hasSlot func()) error {
 	count := func(direction string, n int) { r.counters.add(CountReaderBytes, direction, uint64(n)) }
 	f, err := session.ServeFeed(ctx, stream, count)
 	if err != nil {
@@ -121,7 +125,7 @@ func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 	if err != nil || request.Hello == nil {
 		return cmp.Or(err, syncer.ErrUnexpectedFrame)
 	}
-	greeting, err := r.greet(ctx, stream.Conn(), request.Hello)
+	greeting, err := r.greet(ctx, stream.Conn(), request.Hello, hasSlot)
 	if err != nil {
 		return err
 	}
@@ -132,27 +136,49 @@ func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
 		r.gate.Refer(stream.Conn(), greeting.Status == session.StatusFull)
 		return err
 	}
+	r.lags.NoteSync(stream.Conn().RemotePeer())
+	if !r.awaitFeedTurn(ctx) {
+		r.counters.one(CountReaders, "stream_refused")
+		return errRefused
+	}
+	defer r.feedTurns.Release(1)
+	bulk := r.readers.NewBulk()
+	defer bulk.Release()
 	if err == nil {
-		err = r.answerRequest(ctx, f, &request, size)
+		err = r.answerRequest(ctx, f, bulk, &request, size)
 	}
 	if request.Hello.Paced {
 		f.Acknowledge()
 	}
 	for err == nil {
 		if request, size, err = session.ReadRequest(f); err == nil {
-			err = r.answerRequest(ctx, f, &request, size)
+			err = r.answerRequest(ctx, f, bulk, &request, size)
 		}
 	}
 	return err
 }
 
-func (r *Replica) answerRequest(ctx context.Context, f *session.Framer, request *wire.SyncFrame, size int) (err error) {
+// awaitFeedTurn waits for one of maxFeedStreams, for half of the time for which a reader waits for a frame. A reader that gets none has
+// its slot by then, so it stays connected and asks again.
+func (r *Replica) awaitFeedTurn(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, policy.SyncTimeout/2)
+	defer cancel()
+	return r.feedTurns.Acquire(ctx, 1) == nil
+}
+
+func (r *Replica) answerRequest(ctx context.Context, f *session.Framer, bulk *readers.Bulk, request *wire.SyncFrame, size int) (err error) {
 	if err := r.readers.AwaitFrame(ctx, size); err != nil {
 		return err
 	}
-	var answer []*wire.SyncFrame
+	var answer readerfeed.Answer
 	stopped := r.doForReader(ctx, func(t *loop) { answer, err = t.holder.AnswerReader(request, time.Now()) })
-	for _, frame := range answer {
+	if needed := answer.Bulk(); bulk.Take(needed) {
+		defer bulk.Release()
+	} else {
+		answer = answer.Shortened() // which keeps the stream alive until it is this reader's turn
+		bulk.Await(ctx, needed)
+	}
+	for frame := range answer.Frames() {
 		if err := r.writeFeed(ctx, f, wire.MarshalSyncFrame(frame)); err != nil {
 			return err
 		}
@@ -180,8 +206,8 @@ func (r *Replica) doForReader(ctx context.Context, f func(*loop)) (err error) {
 	return cmp.Or(stopped, err)
 }
 
-// greet decides whether to serve the peer on c.
-func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHello) (g session.Greeting, err error) {
+// greet decides whether to serve the peer on c. It calls hasSlot as soon as it does.
+func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHello, hasSlot func()) (g session.Greeting, err error) {
 	var published []string
 	for _, sum := range hello.Topics {
 		if r.gate.List().Publishes(sum.Topic) {
@@ -199,6 +225,8 @@ func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHel
 		g.Status = session.StatusReader
 		if refusal := r.gate.AddReader(c, true); refusal != nil {
 			g.Status, g.Limit = session.StatusFull, refusal.Name
+		} else {
+			hasSlot()
 		}
 	}
 	err = r.doForReader(ctx, func(t *loop) {

@@ -318,7 +318,7 @@ func (t *loop) startDialling(target *target) {
 	}
 	cfg.Enough = func() bool { return true } // selects SpareBackoff for a node that is full or refuses this host
 	ctx, stop := context.WithCancel(t.tasks.ctx)
-	dialer, err := bootstrap.New(t.r.bare, cfg)
+	dialer, err := bootstrap.New(t.r.own, cfg)
 	target.stop, target.dialer = stop, dialer
 	t.tasks.spawn(func(context.Context) {
 		if err == nil {

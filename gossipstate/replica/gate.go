@@ -44,7 +44,7 @@ func (r *Replica) attachGate() (err error) {
 	if err := r.gate.Attach(gate.Attachment{
 		Host: r.bare, Network: c.Network, OwnsHost: c.OwnsHost, Open: c.Open, Follower: r.follows, Secret: c.Secret,
 		SecretFile: secretFile, KeepNonMember: c.KeepNonMember, Log: r.log, Replica: gated{r},
-		Readers: r.readers, Subscribers: r.subscribers,
+		Readers: r.readers, Subscribers: r.subscribers, Lags: r.lags,
 	}); err != nil {
 		return fmt.Errorf("Config.Secret: %w", err)
 	}

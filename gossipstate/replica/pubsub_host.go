@@ -12,13 +12,14 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
 )
 
 // PubsubHost wraps h for a pubsub that carries only the topics of p2pnode, as a node does. A peer then need not serve
 // identify, and its subscriptions last as long as any of its connections, even if a stream is reset or a second
 // process connects with the same key. RPCs above 56 KiB are split, none that is sent exceeds 65,536 bytes, and no
-// message above 68 KiB is accepted.
+// message above 68 KiB is accepted. A follower that cannot keep up is sent only a few messages, and fetches the latest values.
 //
 // In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub. It closes no connection.
 func PubsubHost(h host.Host) host.Host { return OwnPubsubHost(h, func(peer.ID) bool { return false }) }
@@ -29,7 +30,7 @@ func OwnPubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
 	gate.FanOut(h)
 	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
 		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)
-	}, isListener)
+	}, isListener, func() *readers.Lags { return gate.LagsOf(h) })
 }
 
 // onConn returns a host with the guards of h that opens its streams on c.

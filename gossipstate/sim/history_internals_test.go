@@ -140,7 +140,11 @@ func joinMain(p *process) error {
 // readFeed runs one feed stream, which takes no time.
 func readFeed(reader, member *process) error {
 	hello := &wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}, {Topic: mainTopicName}}}
-	answers, err := member.AnswerReader(&wire.SyncFrame{Hello: hello}, member.s.now())
+	ask := func(request *wire.SyncFrame) ([]*wire.SyncFrame, error) {
+		answer, err := member.AnswerReader(request, member.s.now())
+		return slices.Collect(answer.Frames()), err
+	}
+	answers, err := ask(&wire.SyncFrame{Hello: hello})
 	if err != nil {
 		return err
 	}
@@ -149,7 +153,7 @@ func readFeed(reader, member *process) error {
 	for m := syncer.ReadFeed(s); err == nil; {
 		requests, step := m.Next()
 		for _, request := range requests {
-			if answers, err = member.AnswerReader(request, member.s.now()); err != nil {
+			if answers, err = ask(request); err != nil {
 				return err
 			}
 		}

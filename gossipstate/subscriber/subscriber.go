@@ -38,7 +38,7 @@ type Config struct {
 	Host host.Host
 	// PubSub is the application's pubsub on Host. It is required if there is one, and otherwise Open makes it.
 	PubSub *pubsub.PubSub
-	// ReplaceSilent is replica.Config.ReplaceSilent for Host. Without it, no connection of the application is closed.
+	// ReplaceSilent is replica.Config.ReplaceSilent for Host. Without it, no connection that the application has opened is closed.
 	ReplaceSilent bool
 	// Store keeps the keys and the addresses of members across restarts. The application still owns it. It serves one
 	// subscription at a time, and only links to the network that it was first used with.

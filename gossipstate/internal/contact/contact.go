@@ -66,6 +66,8 @@ type View struct {
 	Incomplete []string
 	// Unreviewed lists the topics on which it has missed tombstones, and shows values that may have been deleted.
 	Unreviewed []string
+	// MaxAge is how old Result.AsOf may be while a topic is current.
+	MaxAge time.Duration
 }
 
 // Result is the decision on one topic.
@@ -75,9 +77,14 @@ type Result struct {
 	Missing []wire.ID // the holders whose absence is the reason for State
 	Fetch   []wire.ID // the live holders with which a sync may improve State
 	Source  wire.ID   // the member through which a follower is current
+	AsOf    time.Time // of a follower or reader: it has all that a current member had at this time; zero if it never had
 
 	Incomplete bool // View.Incomplete is the only reason why State is not Current
+	Behind     bool // the age of AsOf is the only reason
 }
+
+// LacksSource reports whether a sync with another member may improve a follower's state.
+func (r Result) LacksSource() bool { return r.State != Current && !r.Incomplete && !r.Behind }
 
 // Memory is what a node stores for its next process. All lists are sorted.
 type Memory struct {

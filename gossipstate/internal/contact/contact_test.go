@@ -49,7 +49,7 @@ func (n *node) after(d time.Duration) State {
 func (n *node) sync(member byte, theirs State) State {
 	for _, name := range n.Topics {
 		if n.Holds(wire.ID{member}, name) {
-			n.Synced(name, wire.ID{member}, theirs)
+			n.Synced(name, wire.ID{member}, theirs, time.Time{})
 		}
 	}
 	return n.after(0)

@@ -48,6 +48,8 @@ type Monitor struct {
 	incomplete          []string
 	membership          uint64
 
+	wasCurrent map[string]bool // the topics that have been current in this process
+
 	outdated        bool // another topic has become incomplete since then
 	next, restUntil time.Time
 
@@ -56,7 +58,7 @@ type Monitor struct {
 }
 
 // NewMonitor returns a Monitor without decisions.
-func NewMonitor(node Node) *Monitor { return &Monitor{node: node} }
+func NewMonitor(node Node) *Monitor { return &Monitor{node: node, wasCurrent: map[string]bool{}} }
 
 // Start takes what Save has stored. A store of a release before 0.4 lacks that record, and held then names its topics.
 func (m *Monitor) Start(encoded []byte, held []string) {
@@ -128,8 +130,12 @@ func (m *Monitor) Abandoned(listed map[string]bool) []string {
 	return slices.DeleteFunc(slices.Clone(m.seen), func(name string) bool { return listed[name] })
 }
 
-// Decided records the results for v.
+// Decided records the results for v, after it has applied v.MaxAge to them.
 func (m *Monitor) Decided(v *View, results map[string]Result) {
+	for name, r := range results {
+		r.limitAge(v, m.wasCurrent[name])
+		results[name], m.wasCurrent[name] = r, m.wasCurrent[name] || r.State == Current
+	}
 	m.Results, m.outdated = results, false
 	m.admitted, m.undecided, m.incomplete = v.Admitted, v.Undecided, v.Incomplete
 	m.next, m.restUntil = v.Now.Add(time.Duration(len(v.Members))*restPerMember), v.Now

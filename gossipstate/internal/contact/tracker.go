@@ -31,8 +31,9 @@ type topic struct {
 	near   map[wire.ID]bool // while stale: the holders that were cut off together with this node
 	empty  map[wire.ID]bool // until synced, and while stale: the holders that have reported Empty
 
-	source    wire.ID // of a follower: its latest source, or zero
-	hasSource bool    // source still is one
+	source    wire.ID   // of a follower: its latest source, or zero
+	hasSource bool      // source still is one
+	asOf      time.Time // see Result.AsOf
 }
 
 // New returns the tracker of a process that has loaded memory and members from its store.
@@ -68,7 +69,7 @@ func (t *Tracker) topic(name string) *topic {
 
 // Synced records that this node has received all that peer has of a topic. theirs is the peer's state when the sync
 // began. For each sync, call it for wire.Members first.
-func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
+func (t *Tracker) Synced(name string, peer wire.ID, theirs State, began time.Time) {
 	if !t.hasMetPeer && theirs != Empty { // a node that took itself for a network of one has found another
 		for _, tp := range t.topics {
 			tp.synced = false
@@ -76,7 +77,7 @@ func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
 	}
 	t.hasMetPeer = true
 	tp := t.topic(name)
-	tp.noteSource(peer, theirs)
+	tp.noteSource(peer, theirs, began)
 	if name == wire.Members {
 		t.partition.synced(peer, theirs, !tp.synced)
 	}

@@ -18,6 +18,9 @@ const (
 	fetchDialEvery = time.Second
 	// fetchWidth is how many syncs one tick schedules for such a topic. Guess.
 	fetchWidth = 3
+	// syncAllowance is how long two consecutive syncs of a follower may take together while it stays current. With the default
+	// interval between them, it is then never 30 s behind.
+	syncAllowance = 15 * time.Second
 )
 
 // Empty reports whether the node has never had the state of a topic.
@@ -76,6 +79,7 @@ func (h *Holder) DecideContact(now time.Time) {
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return !h.Lists.Lacks(member, topic) },
 		Unreachable:  map[string][]wire.ID{},
+		MaxAge:       h.cfg.AntiEntropy + syncAllowance,
 	}
 	for _, name := range h.names {
 		if h.Life.Stale(name) {
@@ -134,13 +138,21 @@ func (s *Sync) NoteCaughtUp() {
 		}
 		if s.isComplete(name) {
 			s.noteWithheld(name)
-			h.Contact.Synced(name, s.peer, s.TheirContact(name))
+			h.Contact.Synced(name, s.peer, s.TheirContact(name), s.provenTime(name))
 		}
 	}
 	s.link.started = h.Live.Heard(s.peer).After(s.link.since)
 	if !h.Contact.AllCurrent() || h.Syncs.CaughtUp().IsZero() {
 		h.DecideContact(h.env.Now())
 	}
+}
+
+// provenTime returns as of when a complete sync has made a topic complete. It is zero if another session has disturbed an update.
+func (s *Sync) provenTime(topic string) time.Time {
+	if slices.Contains(s.unjoined, topic) {
+		return time.Time{}
+	}
+	return s.began
 }
 
 // isComplete reports whether the sync has brought all that the peer has of a topic.
@@ -222,19 +234,40 @@ func (h *Holder) LoseSource(peer wire.ID) {
 	h.reader.Lost(peer)
 }
 
+// followedTopics returns the topics that a follower or reader may have.
+func (v *View) followedTopics() []string {
+	return slices.DeleteFunc(slices.Clone(v.names), func(name string) bool { return v.Reads() && !v.readsTopic(name) })
+}
+
+// FollowsAllTopics reports whether this is a follower or reader that is current on all topics that it may have.
+func (v *View) FollowsAllTopics() bool {
+	isNotCurrent := func(name string) bool { return v.Contact.Results[name].State != contact.Current }
+	return (v.cfg.Follower || v.Reads()) && !slices.ContainsFunc(v.followedTopics(), isNotCurrent)
+}
+
+// IsServedBy reports whether a follower or reader is current through member, by a sync that began no earlier than since.
+func (h *Holder) IsServedBy(member wire.ID, since, now time.Time) bool {
+	h.DecideContact(now)
+	for _, name := range h.followedTopics() {
+		result := h.Contact.Results[name]
+		isSource := result.Source == member || h.Reads() && h.reader.Serves(member, name)
+		if !isSource || result.State != contact.Current || result.AsOf.Before(since) {
+			return false
+		}
+	}
+	return true
+}
+
 // CheckSources schedules a follower's regular syncs with the source of each topic, which show whether that is still
 // current. For a topic without a source it tries all connected holders. It returns the topics for which those have failed.
 func (h *Holder) CheckSources(now time.Time) (unserved []string) {
-	for _, name := range h.names {
-		if h.Reads() && !h.readsTopic(name) {
-			continue
-		}
+	for _, name := range h.followedTopics() {
 		result := h.Contact.Results[name]
 		source := h.links[result.Source]
-		if source != nil && now.Sub(source.synced[name]) >= h.cfg.AntiEntropy && !source.Syncing {
+		if source != nil && !source.Syncing && (result.Behind || now.Sub(source.synced[name]) >= h.cfg.AntiEntropy) {
 			source.SyncAt = now
 		}
-		if result.State != contact.Current && !result.Incomplete && !h.syncWithHolders(name, now) {
+		if result.LacksSource() && !h.syncWithHolders(name, now) {
 			unserved = append(unserved, name)
 		}
 	}

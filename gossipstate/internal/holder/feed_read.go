@@ -148,7 +148,7 @@ func (s *Sync) FeedFetched(topics []string) {
 	h := s.h
 	h.LoseSource(s.peer)
 	for _, name := range topics {
-		h.reader.Fetched(s.peer, name, s.TheirContact(name))
+		h.reader.Fetched(s.peer, name, s.TheirContact(name), s.began)
 		if s.TheirContact(name) != contact.Empty {
 			h.setRefused(false)
 		}

@@ -54,8 +54,8 @@ func (h *Holder) servedState(topic string) *gossipstate.State {
 	return h.topics[topic].State
 }
 
-// AnswerReader returns the frames that answer one request of a reader.
-func (h *Holder) AnswerReader(f *wire.SyncFrame, now time.Time) ([]*wire.SyncFrame, error) {
+// AnswerReader answers one request of a reader.
+func (h *Holder) AnswerReader(f *wire.SyncFrame, now time.Time) (feed.Answer, error) {
 	return feed.Member{
 		State: h.servedState,
 		Time:  h.timeForReaders(),

@@ -189,3 +189,10 @@ func (s *Sync) MaySend(topic string) bool {
 	size := int(own.Bytes) + entryOverhead*int(own.Entries)
 	return h.uplink.Admits(policy.Fetch{Topic: topic, Peer: s.peer, Holds: s.transfer.holds, Size: size}, isLeaf, now)
 }
+
+// MayFinishCopy reports whether a follower is sent the rest of a copy although its turn has ended. Its next session would fetch
+// what the owner has written meanwhile too, and never finish on a link that is slower than those writes.
+func (s *Sync) MayFinishCopy() bool {
+	const fewSessions = policy.MaxSyncsServed / 4 // leaves room for other followers
+	return !s.h.IsMember(s.peer) && s.h.Syncs.Served() <= fewSessions
+}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -89,7 +90,7 @@ type Inputs interface {
 	RefusedBy(by wire.ID, versions *[]wire.Want)
 	CopyAccessLists(now time.Time)
 	SealAccess(now time.Time)
-	AnswerReader(f *wire.SyncFrame, now time.Time) ([]*wire.SyncFrame, error)
+	AnswerReader(f *wire.SyncFrame, now time.Time) (feed.Answer, error)
 
 	// Joining a topic while the node runs, and leaving it.
 	CreateTopic(name string, now time.Time) (*Topic, error)

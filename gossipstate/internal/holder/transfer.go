@@ -178,6 +178,9 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 	if errors.Is(err, gossipstate.ErrRootMismatch) || errors.Is(err, gossipstate.ErrDiverged) {
 		s.noteMisfit(u.Topic)
 	}
+	if err == nil && !u.Update.More && (outcome == gossipstate.Gap || outcome == gossipstate.Staged) && !slices.Contains(s.unjoined, u.Topic) {
+		s.unjoined = append(s.unjoined, u.Topic)
+	}
 	if err == nil && outcome == gossipstate.Stale {
 		s.noteUnwanted(u.Topic, &u.Update.Digest)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	manet "github.com/multiformats/go-multiaddr/net"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -39,8 +40,9 @@ type Pool struct {
 	tag         string
 	connections connmgr.ConnManager
 
-	rumors, total *rate.Limiter  // of bytes
-	work          chan time.Time // holds the time at which the next request may run, unless one is running
+	rumors, total *rate.Limiter       // of bytes
+	bulk          *semaphore.Weighted // of bytes: see Bulk
+	work          chan time.Time      // holds the time at which the next request may run, unless one is running
 
 	mu    sync.Mutex
 	slots map[peer.ID][]*Slot // never empty
@@ -66,7 +68,7 @@ func New(limit, bytesPerSecond int, connections connmgr.ConnManager) *Pool {
 	}
 	p := &Pool{
 		max: limit, tag: Tag, connections: connections, rumors: limiter(bytesPerSecond / 8 * 7), total: limiter(bytesPerSecond),
-		work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
+		bulk: semaphore.NewWeighted(bulkBytes), work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
 		circuits: map[*circuit]struct{}{}, reachedAt: map[*Limit]time.Time{},
 	}
 	p.work <- time.Time{}

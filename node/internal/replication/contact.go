@@ -5,9 +5,11 @@ package replication
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -22,6 +24,9 @@ func Contact(rep *replica.Replica, trusted bool) feature.Feature {
 			r.AddProblems(p)
 			r.Add(p.Check("contact"))
 		}
+		if c, found := freshnessCheck(rep.Contacts()); found {
+			r.Add(c)
+		}
 		return nil
 	}
 	return feature.Feature{
@@ -30,10 +35,27 @@ func Contact(rep *replica.Replica, trusted bool) feature.Feature {
 	}
 }
 
+// freshnessCheck states as of when each topic of a reader is complete.
+func freshnessCheck(contacts []replica.Contact) (_ feature.Check, found bool) {
+	var times []string
+	for _, c := range contacts[1:] {
+		if c.State == replica.ContactCurrent && !c.AsOf.IsZero() {
+			times = append(times, "topic "+c.Topic+" is "+completeness(c, time.Now()))
+		}
+	}
+	return feature.Check{Name: "freshness", Status: feature.CheckOK, Detail: strings.Join(times, "; ")}, len(times) > 0
+}
+
+func completeness(c replica.Contact, now time.Time) string {
+	return "complete as of " + c.AsOf.UTC().Format(time.RFC3339) + ", " + feature.FormatDuration(now.Sub(c.AsOf)) + " ago"
+}
+
 // ContactProblem returns the warning for a state other than replica.ContactCurrent. Its code is the state.
 func ContactProblem(c replica.Contact) feature.Problem {
 	hint := "p2pnode health"
 	switch {
+	case c.Behind:
+		hint = "give this node a faster link or more CPU time; until then it skips to the latest values"
 	case c.Reader && c.State == replica.ContactNotAdmitted:
 		hint = "start with a new --link, or name a published topic with --topic; to become a member instead, start with --invite"
 	case c.Reader && len(c.Missing) > 0:
@@ -59,7 +81,9 @@ func contactProblems(contacts []replica.Contact, now time.Time) (all []feature.P
 		default:
 			all = append(all, feature.Warn(string(c.State), c.String(), "p2pnode errors cut-off"))
 		}
-		if len(c.Missing) == 0 || (slices.Equal(c.Missing, reported) && !c.Empty) {
+		switch {
+		case c.Behind && c.Topic != wire.Members:
+		case len(c.Missing) == 0, slices.Equal(c.Missing, reported) && !c.Empty:
 			continue
 		}
 		p := ContactProblem(c)
@@ -68,6 +92,9 @@ func contactProblems(contacts []replica.Contact, now time.Time) (all []feature.P
 		}
 		if !c.Last.IsZero() {
 			p.Detail += "; last contact with any holder " + feature.FormatDuration(now.Sub(c.Last)) + " ago"
+		}
+		if !c.AsOf.IsZero() {
+			p.Detail += "; its copy is " + completeness(c, now)
 		}
 		all, reported = append(all, p), c.Missing
 	}

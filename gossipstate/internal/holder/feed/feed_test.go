@@ -1,7 +1,10 @@
 package feed
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,7 +31,7 @@ func TestAReaderIsAsCurrentAsItsSource(t *testing.T) {
 		"no longer published": {theirs: contact.Current, unpublished: true, want: contact.NotAdmitted},
 	} {
 		r := NewReader()
-		r.Fetched(member, "main", c.theirs)
+		r.Fetched(member, "main", c.theirs, time.Time{})
 		if c.lost {
 			r.Lost(member)
 		}
@@ -57,8 +60,36 @@ func TestMemberServesReadersOnlyPublishedState(t *testing.T) {
 		"a review of another topic": {request: wire.SyncFrame{Review: &wire.SyncReview{Topic: "other"}}, err: errNotForReaders},
 		"an offer":                  {request: wire.SyncFrame{Items: &wire.SyncItems{Topic: "main"}}, err: errNotForReaders},
 	} {
-		frames, err := m.Answer(&c.request)
+		answer, err := m.Answer(&c.request)
 		require.ErrorIs(t, err, c.err, name)
-		require.Len(t, frames, c.frames, name)
+		require.Len(t, slices.Collect(answer.Frames()), c.frames, name)
 	}
+}
+
+func TestALargeAnswerIsWholeUnlessItIsShortened(t *testing.T) {
+	const keys = 3 * maxFeedEntries
+	writer, main := wire.ID{1}, gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: "test", Topic: "main", Large: true}))
+	for i := range keys {
+		statetest.Set(main, writer, fmt.Sprint("key/", i), "value")
+	}
+	m := Member{State: func(string) *gossipstate.State { return main }}
+	answer, err := m.Answer(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: "main", Wants: []wire.Want{{Owner: writer}}}})
+	require.NoError(t, err)
+	require.Positive(t, answer.Bulk())
+	statetest.Set(main, writer, "later", "value")
+	count := func(a Answer) (entries int, more bool) {
+		for frame := range a.Frames() {
+			if more = frame.More; frame.Update != nil {
+				entries += len(frame.Update.Update.Entries)
+			}
+		}
+		return entries, more
+	}
+	entries, more := count(answer)
+	require.Equal(t, keys, entries)
+	require.False(t, more)
+	entries, more = count(answer.Shortened())
+	require.Less(t, entries, 2*maxFeedEntries)
+	require.True(t, more)
+	require.Zero(t, answer.Shortened().Bulk())
 }

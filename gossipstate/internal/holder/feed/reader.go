@@ -6,6 +6,7 @@ package feed
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -15,20 +16,22 @@ import (
 type Reader struct {
 	sources map[wire.ID][]string // the topics on which each connected member was current at its latest sync
 	fetched map[string]wire.ID   // the member from which this process has last received all of each topic
+	asOf    map[string]time.Time // see contact.Result.AsOf
 }
 
 // NewReader returns a Reader that has fetched nothing.
 func NewReader() *Reader {
-	return &Reader{sources: map[wire.ID][]string{}, fetched: map[string]wire.ID{}}
+	return &Reader{sources: map[wire.ID][]string{}, fetched: map[string]wire.ID{}, asOf: map[string]time.Time{}}
 }
 
-// Fetched records that the node has all that member holds of a topic. theirs is the state that member has reported.
-func (r *Reader) Fetched(member wire.ID, topic string, theirs contact.State) {
+// Fetched records that the node has all that member held of a topic at the time asked. theirs is the state that member has reported.
+func (r *Reader) Fetched(member wire.ID, topic string, theirs contact.State, asked time.Time) {
 	if theirs != contact.Empty {
 		r.fetched[topic], r.fetched[wire.Members] = member, member
 	}
 	if theirs == contact.Current {
 		r.sources[member] = append(r.sources[member], topic, wire.Members)
+		r.asOf[topic], r.asOf[wire.Members] = asked, asked
 	}
 }
 
@@ -37,6 +40,11 @@ func (r *Reader) HasFetched(topic string) bool { return r.fetched[topic] != wire
 
 // Lost records that member no longer delivers changes.
 func (r *Reader) Lost(member wire.ID) { delete(r.sources, member) }
+
+// Serves reports whether member delivers the changes of a topic.
+func (r *Reader) Serves(member wire.ID, topic string) bool {
+	return slices.Contains(r.sources[member], topic)
+}
 
 // HasSource reports whether any member delivers changes.
 func (r *Reader) HasSource() bool { return len(r.sources) > 0 }
@@ -53,11 +61,11 @@ func (r *Reader) Contacts(v *contact.View, published func(topic string) bool) ma
 		case slices.Contains(v.Incomplete, name):
 			results[name] = contact.Result{State: contact.Syncing, Incomplete: true}
 		case fetched && !slices.Contains(served, name):
-			results[name] = contact.Result{State: contact.CutOff, Missing: []wire.ID{last}}
+			results[name] = contact.Result{State: contact.CutOff, Missing: []wire.ID{last}, AsOf: r.asOf[name]}
 		case !fetched, slices.Contains(v.Unreviewed, name):
 			results[name] = contact.Result{State: contact.Syncing}
 		default:
-			results[name] = contact.Result{State: contact.Current}
+			results[name] = contact.Result{State: contact.Current, AsOf: r.asOf[name]}
 		}
 	}
 	return results

@@ -2,6 +2,7 @@ package feed
 
 import (
 	"errors"
+	"iter"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -12,7 +13,7 @@ import (
 
 // This file decides what a member tells a reader. Nothing that a reader sends changes the member.
 
-// maxFeedEntries bounds the memory of one answer, whose values are not copied. Guess.
+// maxFeedEntries is the size of an answer that needs no budget: see Answer.Bulk. Guess.
 const maxFeedEntries = 4096
 
 var errNotForReaders = errors.New("a reader may not make this request")
@@ -28,23 +29,33 @@ type Member struct {
 	Time uint64
 }
 
-// Answer returns the frames that answer one request of a reader.
-func (m Member) Answer(f *wire.SyncFrame) ([]*wire.SyncFrame, error) {
+// Answer is the answer to one request. It does not refer to the member, so another goroutine may send it.
+type Answer struct {
+	frames []*wire.SyncFrame // all of them, unless it has updates
+
+	topic   string
+	updates []gossipstate.Selection // only the last one may pass maxFeedEntries
+	entries int
+	more    bool // some wants are left out
+}
+
+// Answer answers one request of a reader.
+func (m Member) Answer(f *wire.SyncFrame) (Answer, error) {
 	switch {
 	case f.Hello != nil:
-		return []*wire.SyncFrame{{Hello: m.hello(f.Hello)}}, nil
+		return Answer{frames: []*wire.SyncFrame{{Hello: m.hello(f.Hello)}}}, nil
 	case f.Review != nil && m.State(f.Review.Topic) != nil: // the reader's own report is not even parsed
-		return m.Report(f.Review.Topic), nil
+		return Answer{frames: m.Report(f.Review.Topic)}, nil
 	case f.Wants == nil:
-		return nil, errNotForReaders
+		return Answer{}, errNotForReaders
 	}
 	switch state := m.State(f.Wants.Topic); {
 	case state == nil:
-		return nil, errNotForReaders
+		return Answer{}, errNotForReaders
 	case f.Wants.Digests:
-		return policy.ItemFrames(wire.SyncItems{Topic: f.Wants.Topic, Items: state.Items()}), nil
+		return Answer{frames: policy.ItemFrames(wire.SyncItems{Topic: f.Wants.Topic, Items: state.Items()})}, nil
 	default:
-		return updatesForReader(state, f.Wants), nil
+		return selectUpdates(state, f.Wants), nil
 	}
 }
 
@@ -60,20 +71,60 @@ func (m Member) hello(theirs *wire.SyncHello) *wire.SyncHello {
 	return hello
 }
 
-func updatesForReader(state *gossipstate.State, request *wire.SyncWants) (frames []*wire.SyncFrame) {
-	entries := 0
+func selectUpdates(state *gossipstate.State, request *wire.SyncWants) Answer {
+	a := Answer{topic: request.Topic}
 	for _, want := range request.Wants {
-		for _, u := range state.Updates(want, policy.MaxUpdate) {
-			if entries >= maxFeedEntries {
-				return append(frames, &wire.SyncFrame{Done: true, More: true})
-			}
-			if public.Discloses(u) { // public.ExcludedKey does not see the keys of read-only members
-				break
-			}
-			entries += len(u.Entries)
-			u.Entries = slices.Clone(u.Entries) // releases the other parts
-			frames = append(frames, &wire.SyncFrame{Update: &wire.SyncUpdate{Topic: request.Topic, Update: u}})
+		if a.more = a.entries >= maxFeedEntries; a.more {
+			break
+		}
+		selected := state.Select(want)
+		a.updates, a.entries = append(a.updates, selected), a.entries+selected.Entries
+	}
+	return a
+}
+
+// Bulk returns how many bytes a large answer keeps from being freed while it is sent whole. It is 0 for a small one.
+func (a Answer) Bulk() int {
+	if a.entries <= maxFeedEntries {
+		return 0
+	}
+	const reference = 16 // bytes for each entry
+	last := a.updates[len(a.updates)-1]
+	return last.Bytes + reference*last.Entries
+}
+
+// Shortened returns an answer with only the first maxFeedEntries. The reader asks for the rest, which may have changed by then:
+// on a link that is slower than the owner's writes, only a whole answer ever completes a copy.
+func (a Answer) Shortened() Answer {
+	var short Answer
+	entries := 0
+	for frame := range a.Frames() {
+		if frame.Update != nil && entries >= maxFeedEntries {
+			return Answer{frames: append(short.frames, &wire.SyncFrame{Done: true, More: true})}
+		}
+		if short.frames = append(short.frames, frame); frame.Update != nil {
+			entries += len(frame.Update.Update.Entries)
 		}
 	}
-	return append(frames, &wire.SyncFrame{Done: true})
+	return short
+}
+
+// Frames yields the frames of a.
+func (a Answer) Frames() iter.Seq[*wire.SyncFrame] {
+	if a.topic == "" {
+		return slices.Values(a.frames)
+	}
+	return func(yield func(*wire.SyncFrame) bool) {
+		for _, selected := range a.updates {
+			for u := range selected.Parts(policy.MaxUpdate) {
+				if public.Discloses(u) { // public.ExcludedKey does not see the keys of read-only members
+					break
+				}
+				if !yield(&wire.SyncFrame{Update: &wire.SyncUpdate{Topic: a.topic, Update: u}}) {
+					return
+				}
+			}
+		}
+		yield(&wire.SyncFrame{Done: true, More: a.more})
+	}
 }

@@ -23,6 +23,7 @@ type outbound struct {
 	refusing       map[network.Conn]bool // no stream could be opened on these
 	changed        chan struct{}         // closed and replaced when writers changes
 	ended          chan struct{}
+	throttle       *throttle
 }
 
 func newOutbound(r *remote, first network.Stream) *outbound {
@@ -30,6 +31,7 @@ func newOutbound(r *remote, first network.Stream) *outbound {
 		Stream: first, peer: r, topics: topicSet{}, writers: map[network.Conn]*writer{}, refusing: map[network.Conn]bool{},
 		changed: make(chan struct{}), ended: make(chan struct{}),
 	}
+	out.throttle = newThrottle(r.id, r.host.lags, out.send)
 	out.startWriter(first.Conn(), first)
 	return out
 }
@@ -159,10 +161,8 @@ func (out *outbound) Write(b []byte) (int, error) {
 		out.topics.apply(changes)
 		out.peer.host.mu.Unlock()
 	}
-	for _, part := range frameForSending(rpc) {
-		if !out.send(part) {
-			return 0, network.ErrReset
-		}
+	if !out.throttle.write(rpc) {
+		return 0, network.ErrReset
 	}
 	return len(b), nil
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 )
 
 // Opener opens a stream on a given connection.
@@ -25,16 +27,19 @@ type Host struct {
 	host.Host
 	open          Opener
 	mayDisconnect func(peer.ID) bool
-	requested     chan struct{} // holds a token after requestOutbound
+	lags          func() *readers.Lags // may return nil
+	requested     chan struct{}        // holds a token after requestOutbound
 
 	mu    sync.Mutex // also guards all that the peers hold; never held across I/O
 	peers map[peer.ID]*remote
 }
 
 // New returns a Host that uses h, and open for all streams to a peer after the first. mayDisconnect reports whether a peer
-// that can no longer be written to may lose its connections.
-func New(h host.Host, open Opener, mayDisconnect func(peer.ID) bool) *Host {
-	wrapped := &Host{Host: h, open: open, mayDisconnect: mayDisconnect, requested: make(chan struct{}, 1), peers: map[peer.ID]*remote{}}
+// that can no longer be written to may lose its connections. lags returns where slow peers are recorded, or nil.
+func New(h host.Host, open Opener, mayDisconnect func(peer.ID) bool, lags func() *readers.Lags) *Host {
+	wrapped := &Host{
+		Host: h, open: open, mayDisconnect: mayDisconnect, lags: lags, requested: make(chan struct{}, 1), peers: map[peer.ID]*remote{},
+	}
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: wrapped.connected, DisconnectedF: wrapped.disconnected})
 	return wrapped
 }

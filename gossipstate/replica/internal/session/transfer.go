@@ -50,8 +50,11 @@ func (s *Session) measure(ctx context.Context, topic string, sending bool) (flow
 }
 
 // encode returns the frame of an update, or nil if the transfer must end before it.
-func (s *Session) encode(ctx context.Context, u *wire.SyncUpdate, flow *policy.Flow) []byte {
+func (s *Session) encode(ctx context.Context, u *wire.SyncUpdate, continuesCopy bool, flow *policy.Flow) []byte {
 	allowed := flow.Duration() < policy.TransferTurn
+	if !allowed && continuesCopy && !s.node.PeerIsMember() {
+		_ = s.node.Do(ctx, func() { allowed = s.MayFinishCopy() }) // after an error the stream is reset
+	}
 	if allowed && s.IsLargeWrite(u) {
 		_ = s.node.Do(ctx, func() { allowed = s.MaySend(u.Topic) }) // after an error the stream is reset
 	}
@@ -80,7 +83,7 @@ func (s *Session) sendUpdates(ctx context.Context, m *syncer.Machine) error {
 		}
 		updates := batch.Updates()
 		for i := range updates {
-			b := s.encode(ctx, &updates[i], flow)
+			b := s.encode(ctx, &updates[i], i > 0 && updates[i-1].Update.More, flow)
 			if truncated = b == nil; truncated {
 				break
 			}
