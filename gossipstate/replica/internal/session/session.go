@@ -38,8 +38,9 @@ type Node interface {
 type Session struct {
 	*holder.Sync // set it before any method but Send and Receive
 	Framer       *Framer
-	Budget       int  // bytes that this node may send
-	Handover     bool // the responder stores its copies before it reports their digests
+	Extend       func() // postpones the timeout while a follower is sent the rest of a copy; may be nil
+	Budget       int    // bytes that this node may send
+	Handover     bool   // the responder stores its copies before it reports their digests
 
 	node    Node
 	aborted error // why this node has reset the stream

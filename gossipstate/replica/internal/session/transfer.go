@@ -54,6 +54,9 @@ func (s *Session) encode(ctx context.Context, u *wire.SyncUpdate, continuesCopy 
 	allowed := flow.Duration() < policy.TransferTurn
 	if !allowed && continuesCopy && !s.node.PeerIsMember() {
 		_ = s.node.Do(ctx, func() { allowed = s.MayFinishCopy() }) // after an error the stream is reset
+		if allowed && s.Extend != nil {
+			s.Extend()
+		}
 	}
 	if allowed && s.IsLargeWrite(u) {
 		_ = s.node.Do(ctx, func() { allowed = s.MaySend(u.Topic) }) // after an error the stream is reset
