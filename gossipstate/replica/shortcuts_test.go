@@ -30,6 +30,14 @@ func (n *node) roundTrips(t *testing.T, of *node) (value []byte) {
 	return value
 }
 
+// hasEdgeInGraph reports whether n holds lists in which it and other both have two peers.
+func (n *node) hasEdgeInGraph(t *testing.T, other *node) (has bool) {
+	n.inLoop(t, func(l *loop) {
+		has = len(l.view.Graph.List(n.self).Peers) == 2 && len(l.view.Graph.List(other.self).Peers) == 2
+	})
+	return has
+}
+
 func TestTheEndsOfAChainAddAShortcutIfBothHaveRoom(t *testing.T) {
 	for name, last := range map[string]struct {
 		maxPeers           int
@@ -57,6 +65,10 @@ func TestTheEndsOfAChainAddAShortcutIfBothHaveRoom(t *testing.T) {
 					require.Empty(t, reported.Avoided)
 				}
 
+				// An edge counts once both ends have published it, and each does so on its own schedule.
+				within(t, 30*time.Second, "the graph has the shortcut", func() bool {
+					return !last.shortcut || a.hasEdgeInGraph(t, b) && b.hasEdgeInGraph(t, a)
+				})
 				a.set(t, "color", "teal")
 				time.Sleep(c.latency * 3 / 2)
 				require.Equal(t, last.shortcut, b.get(t, "color") == "teal")
