@@ -136,7 +136,14 @@ func (s *State) Lacks(owner ID, other *State) bool {
 // from another branch of a fork.
 func (s *State) NeverHad(source origin.Source, r Record) bool {
 	c := s.owners[source.Owner]
-	if c == nil || c.digest.Rewritten == 0 || c.digest.Floor >= source.Version {
+	if c == nil || c.digest.Rewritten == 0 {
+		return false
+	}
+	mayHaveGone := c.digest.Floor > source.Version // it takes a later tombstone to remove a value
+	if !r.Live() {
+		mayHaveGone = c.digest.Floor >= source.Version
+	}
+	if mayHaveGone {
 		return false
 	}
 	found, clock := c.get(r.Entry.Key), r.write().Clock
