@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
@@ -399,8 +401,12 @@ func (c *connector) peers() []peer.ID {
 	return slices.DeleteFunc(c.host.Network().Peers(), c.isOutsider)
 }
 
-// followerServices are those that a follower has too. It chooses its node by itself, and is of no use as a neighbour.
-var followerServices = []string{"sync", "access", "secret"}
+// IsFollowerProtocol reports whether id, a protocol of a p2pnode network, is one that a follower has too. A peer with only those
+// chooses its node by itself, and is of no use as a neighbour.
+func IsFollowerProtocol(id protocol.ID) bool {
+	service := path.Base(path.Dir(string(id)))
+	return slices.Contains([]string{"sync", "access", "secret", "steady"}, service)
+}
 
 // speaks reports whether id supports any protocol of this network that only nodes have.
 func (c *connector) speaks(id peer.ID) bool {
@@ -416,8 +422,7 @@ func (c *connector) speaks(id peer.ID) bool {
 	}
 	prefix := Rendezvous(c.cfg.Network) + "/"
 	for _, p := range protocols {
-		rest, ours := strings.CutPrefix(string(p), prefix)
-		if service, _, _ := strings.Cut(rest, "/"); ours && !slices.Contains(followerServices, service) {
+		if strings.HasPrefix(string(p), prefix) && !IsFollowerProtocol(p) {
 			return true
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 
+	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -80,8 +80,7 @@ func (s *NetworkFilter) otherNetwork(protocols []protocol.ID) (network string, f
 // and report the mistake, and because its application may read this network too.
 func onlyFollows(protocols []protocol.ID) bool {
 	for _, id := range protocols {
-		service := path.Base(path.Dir(string(id)))
-		if strings.HasPrefix(string(id), addrs.ProtocolPrefix) && service != "sync" && service != "access" {
+		if strings.HasPrefix(string(id), addrs.ProtocolPrefix) && !discovery.IsFollowerProtocol(id) {
 			return false
 		}
 	}
