@@ -423,6 +423,7 @@ export class Replicator {
       }
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
       if (connection && results.length === 0) await this.#checkNetwork(connection, signal)
+      else if (connection) this.#noteAnswer(connection)
       throw new Error(`can't sync with ${target}: ${this.#reason(connection, cause)}`, { cause })
     } finally {
       if (connection && results.length > 0) this.#noteAnswer(connection)
@@ -511,7 +512,7 @@ export class Replicator {
     if (!connection) return describe(cause)
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
     if (connection.status === 'open' || cause instanceof NotServedError) return describe(cause)
-    if (this.#source || connection.status === 'aborted') return 'the connection was lost' // it was served, or has given up by itself
+    if (this.#source) return 'the connection was lost' // a node has served the client, so access is not the cause
     return "the connection was closed; the client needs the link that 'p2pnode link' prints, an invite, " +
       `or 'p2pnode access grant ${this.#libp2p.peerId}'`
   }
