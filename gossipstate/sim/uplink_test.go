@@ -161,3 +161,26 @@ func TestLeafServesTheOthersWhenItsHelperCannot(t *testing.T) {
 		}
 	})
 }
+
+func TestLeafServesTheOthersWhenItsHelperIsSlow(t *testing.T) {
+	t.Parallel()
+	seeds(t, 3, func(t *testing.T, seed uint64) {
+		w := distant(t, seed, 6)
+		w.setBandwidth(0, megabit, 0)
+		w.stream(10, 8*time.Second)
+		w.stream(2, 8*time.Second)
+		require.True(t, w.isLeaf(0))
+		var batch []gossipstate.Mutation
+		for i := range 60 {
+			batch = append(batch, gossipstate.Mutation{Key: fmt.Sprint("report/", i), Value: make([]byte, 10_000)})
+		}
+		require.NoError(t, w.Write(0, batch...))
+		isFetching := func(n *node) bool { return len(n.proc.topic[topicOf(mainTopicName)].State.StagedOwners()) > 0 }
+		w.within(10*time.Second, func() bool { return slices.ContainsFunc(w.nodes[1:], isFetching) }, "one peer to begin")
+		helper := 1 + slices.IndexFunc(w.nodes[1:], isFetching)
+		w.setBandwidth(helper, 0, megabit/20) // a copy then takes 96 s
+		w.within(45*time.Second, func() bool {
+			return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.index != helper && liveKeysOn(n.proc) < liveKeysOn(w.nodes[0].proc) })
+		}, "the others to have the batch")
+	})
+}

@@ -17,6 +17,8 @@ const (
 	minSamples = 3
 	// spreadTime is how long the other peers are given to fetch a copy from the one that has received it.
 	spreadTime = flowIdle
+	// A peer of a leaf gets a trial of trialFor once it has made no progress for trialAfter. Guesses.
+	trialAfter, trialFor = 2 * TransferTurn, minSamples * sampleFor
 	// waiterFor is how long a peer that has stopped asking is remembered. Guess.
 	waiterFor = time.Minute
 )
@@ -44,7 +46,10 @@ func (w *waiter) isOverdue(now time.Time) bool { return !w.dueAt.IsZero() && now
 // The receivers' links may be the slow ones instead. The total rate then falls when all but one stop, and they are let in again.
 //
 // The peer with the turn may also be unable to pass the write on. A peer that has made no progress spreadTime after that one has
-// completed a copy therefore takes the turn. No transfer loses the turn before it is complete, so one of any size can end.
+// completed a copy therefore takes the turn. No transfer loses the turn that way before it is complete, so one of any size can end.
+//
+// Or its downlink is slower than even a leaf's uplink. One waiting peer is then let in for a short trial, and takes the turn if the
+// total rate rises. A trial that fails is not repeated while its result holds, because it takes half of a scarce uplink.
 type Uplink struct {
 	sample  Flow    // of all transfers
 	sampled wire.ID // the receiver of all that sample has measured; zero if there are several
@@ -58,7 +63,13 @@ type Uplink struct {
 	turnHolds wire.Version // see Fetch.Holds
 	turnBytes int          // sent since turnHolds changed
 	waiters   map[Key]*waiter
+
+	trial      Key // the peer that is on trial; zero if there is none
+	trialAt    time.Time
+	trialAlone int // the rate alone when the latest trial began
 }
+
+func isClearlyFaster(rate, than int) bool { return rate > than*5/3 }
 
 // Sent records that a peer has acknowledged bytes of a topic.
 func (u *Uplink) Sent(topic string, peer wire.ID, bytes int, now time.Time) {
@@ -100,16 +111,37 @@ func (u *Uplink) Admits(f Fetch, isLeaf bool, now time.Time) bool {
 	switch {
 	case u.turn == key:
 		delete(u.waiters, key)
-		u.followTurn(f, now)
+		u.followTurn(f, isLeaf, now)
 		return true
 	case isLeaf:
-		return false
+		return u.admitsOnTrial(key, w, now)
 	case u.together == 0, u.together >= SlowRate:
 		return true
 	case u.samplesAlone < minSamples:
 		return false
 	}
-	return u.together > u.alone*5/3
+	return isClearlyFaster(u.together, u.alone)
+}
+
+// admitsOnTrial begins, continues or ends the trial of a peer that does not have the turn.
+func (u *Uplink) admitsOnTrial(key Key, w *waiter, now time.Time) bool {
+	switch {
+	case u.trial == key && now.Sub(u.trialAt) < trialFor:
+		return true
+	case u.trial == key:
+		if u.trial = (Key{}); !isClearlyFaster(u.together, u.trialAlone) {
+			return false
+		}
+		u.giveTurn(key, w.holds, now)
+		u.trialAt = time.Time{} // the uplink's own rate is still unknown
+		return true
+	case now.Sub(w.since) < trialAfter, u.samplesAlone < minSamples:
+		return false
+	case now.Sub(u.trialAt) < rateFor && !isClearlyFaster(u.trialAlone, u.alone): // the uplink is known to be that slow
+		return false
+	}
+	u.trial, u.trialAt, u.trialAlone, u.together = key, now, u.alone, 0
+	return true
 }
 
 // noteWait records a request, and returns the peer's wait. Progress starts a new one.
@@ -143,7 +175,7 @@ func (u *Uplink) isNext(w *waiter, now time.Time) bool {
 
 func (u *Uplink) giveTurn(key Key, holds wire.Version, now time.Time) {
 	u.turn, u.turnAt, u.turnHolds, u.turnBytes = key, now, holds, 0
-	u.alone, u.samplesAlone = 0, 0
+	u.alone, u.samplesAlone, u.trial = 0, 0, Key{}
 	for _, w := range u.waiters {
 		w.dueAt = time.Time{}
 	}
@@ -151,12 +183,15 @@ func (u *Uplink) giveTurn(key Key, holds wire.Version, now time.Time) {
 
 // followTurn takes a request of the peer with the turn. Once that peer has a new copy, or has been sent more than enough for one, the
 // others must get it soon.
-func (u *Uplink) followTurn(f Fetch, now time.Time) {
+func (u *Uplink) followTurn(f Fetch, isLeaf bool, now time.Time) {
 	advanced := f.Holds != u.turnHolds
 	if !advanced && u.turnBytes <= 2*f.Size {
 		return
 	}
 	u.turnHolds, u.turnBytes = f.Holds, 0
+	if isLeaf { // the peer's link may become slower than it was for this copy
+		u.alone, u.samplesAlone = 0, 0
+	}
 	for key, w := range u.waiters {
 		hasThatCopy := advanced && key.Topic == f.Topic && w.holds >= f.Holds
 		if w.dueAt.IsZero() && !hasThatCopy {

@@ -28,14 +28,20 @@ func fetchFor(seconds, copyBytes int, peers ...*fetcher) {
 	var u Uplink
 	for second := range seconds {
 		now := time.Unix(1_700_000_000+int64(second), 0)
+		admitted := map[*fetcher]bool{}
 		for i, p := range peers {
-			id := wire.ID{byte(i + 1)}
 			p.stall = max(p.stall, second-p.gotAt)
-			if !u.Admits(Fetch{Topic: p.topic, Peer: id, Holds: p.holds, Size: copyBytes}, true, now) {
+			if u.Admits(Fetch{Topic: p.topic, Peer: wire.ID{byte(i + 1)}, Holds: p.holds, Size: copyBytes}, true, now) {
+				admitted[p] = true
+			}
+		}
+		for i, p := range peers {
+			if !admitted[p] {
 				continue
 			}
-			u.Sent(p.topic, id, p.rate, now)
-			if p.staged, p.bytes = p.staged+p.rate, p.bytes+p.rate; p.staged < copyBytes || p.forgets {
+			sent := min(p.rate, uplinkRate/len(admitted))
+			u.Sent(p.topic, wire.ID{byte(i + 1)}, sent, now)
+			if p.staged, p.bytes = p.staged+sent, p.bytes+sent; p.staged < copyBytes || p.forgets {
 				continue
 			}
 			for _, other := range peers {
@@ -57,9 +63,15 @@ func TestOnePeerFetchesForAllThatItReaches(t *testing.T) {
 
 func TestLongTransferKeepsItsTurn(t *testing.T) {
 	helper, other := &fetcher{rate: uplinkRate}, &fetcher{rate: uplinkRate}
-	fetchFor(300, 300*uplinkRate, helper, other)
+	fetchFor(300, 295*uplinkRate, helper, other)
 	require.NotZero(t, other.holds)
-	require.Zero(t, other.bytes)
+	require.LessOrEqual(t, other.bytes, 5*uplinkRate/2, "one trial")
+}
+
+func TestPeerWithASlowDownlinkLosesItsTurn(t *testing.T) {
+	slow, fast := &fetcher{rate: uplinkRate / 20}, &fetcher{rate: uplinkRate}
+	fetchFor(300, 10*uplinkRate, slow, fast)
+	require.Less(t, fast.stall, 40, "the slow peer needs 200 s for a copy")
 }
 
 func TestNoPeerKeepsALeafsWritesFromTheOthers(t *testing.T) {
