@@ -64,14 +64,31 @@ func LockDir(dir string, info LockInfo) (release func() error, err error) {
 	if err != nil {
 		panic(fmt.Sprintf("node: encode lock: %v", err))
 	}
-	// Write in place, because a rename would replace the locked file.
-	if err := os.WriteFile(file, append(text, '\n'), 0o644); err != nil {
+	// The lock holds without the text, which a full disk may refuse.
+	if err := overwrite(file, append(text, '\n')); err != nil && !isDiskFull(err) {
 		return nil, errors.Join(dirUnusable(dir, err), lock.Unlock())
 	}
 	return func() error {
-		_ = os.Truncate(file, 0) // a failure looks the same as a process that died
+		_ = overwrite(file, []byte{'\n'}) // a failure looks the same as a process that died
 		return lock.Unlock()
 	}, nil
+}
+
+// overwrite replaces the text of a file in place, because a rename would replace the locked file. It keeps the file's block, which a
+// full disk would not give back. After an error the file is empty.
+func overwrite(file string, text []byte) error {
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(text); err != nil {
+		text = nil
+	}
+	return errors.Join(err, f.Truncate(int64(len(text))), f.Close())
+}
+
+func isDiskFull(err error) bool {
+	return errno.Is(err, syscall.ENOSPC) || errno.Is(err, syscall.EDQUOT)
 }
 
 func dirLocked(dir string) error {
@@ -85,7 +102,7 @@ func dirLocked(dir string) error {
 
 func dirUnusable(dir string, cause error) error {
 	switch {
-	case errno.Is(cause, syscall.ENOSPC), errno.Is(cause, syscall.EDQUOT):
+	case isDiskFull(cause):
 		return NewError(CodeDiskFull, cause, "no space left in "+dir, "")
 	case errors.Is(cause, fs.ErrPermission), errno.Is(cause, syscall.EROFS), errors.Is(cause, syscall.ENOTDIR):
 		return NewError(CodeStoreUnreadable, cause, fmt.Sprintf("the data directory %s can't be used: %v", dir, cause), "choose another directory with --home")
