@@ -63,6 +63,9 @@ func Parse(text []byte, o Options) (File, error) {
 		parse = parseEnv
 	}
 	if err := parse(text, &c); err != nil {
+		if o.Format == Env && yamlStart.Match(text[len(preamble.Find(text)):]) {
+			return File{}, fmt.Errorf("%w; the file looks like YAML, which is not supported: convert it to JSON", err)
+		}
 		return File{}, err
 	}
 	return c.file, nil
@@ -100,6 +103,7 @@ func checkEncoding(text []byte) error {
 
 var (
 	preamble   = regexp.MustCompile(`^(?:\s|(?:#|//).*|/\*(?s:.*?)\*/)*`) // white space and comments
+	yamlStart  = regexp.MustCompile(`^(?:---\s|%YAML|- |["']?[\pL\d_./-]+["']?:(?:\s|$))`)
 	iniSection = regexp.MustCompile(`^\[\pL`)
 )
 

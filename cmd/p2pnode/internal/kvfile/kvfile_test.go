@@ -42,6 +42,8 @@ func TestParseNamesTheBadLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"A='1\n2'\nsecret":                              "line 3: expected NAME=VALUE",
 		"[section]\nA=1":                                "line 1: expected NAME=VALUE",
+		"# app\ndb:\n  port: 5432\n":                    "looks like YAML",
+		"---\ncolor: teal":                              "looks like YAML",
 		"A=1\nurl: secret=1":                            "line 2: expected a name",
 		"A=1\nB=\"secret\nC=1":                          "line 2: the quote",
 		"B=\"secret\nC=\"1\"":                           "line 1: a quote is not closed",
