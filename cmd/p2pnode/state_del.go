@@ -19,8 +19,9 @@ func (a *app) stateDelCommand() *cobra.Command {
 		Long: `Delete a key. A tombstone replaces it, so that the deletion also reaches nodes that are offline. Once the tombstone hides no
 value, it stays for at most state.tombstone_ttl, and goes earlier when more than 1,024 newer ones exist.
 
-With --prefix, delete all shared keys, and this node's own ~/ keys, that begin with PREFIX. This is one atomic write, and it
-covers the keys that this node knows at that moment. It is not an error if there are none.`,
+With --prefix, delete all shared keys, and this node's own ~/ keys, that begin with PREFIX. As in export and apply, a / is
+added unless PREFIX ends in one of / . : _ -, so app spares app-eu/. This is one atomic write, and it covers the keys that
+this node knows at that moment. It is not an error if there are none.`,
 		Example: `  p2pnode state del app/color
   p2pnode state del --prefix app/ --dry-run
   p2pnode state del --prefix app/ --wait all`,
@@ -45,7 +46,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 				if err := a.checkTilde(c, []string{prefix}); err != nil {
 					return err
 				}
-				return a.deletePrefix(c.Context(), prefix, o, dryRun)
+				return a.deletePrefix(c.Context(), withSeparator(prefix), o, dryRun)
 			}
 			if err := condition.apply(c.Flags(), &o); err != nil {
 				return err
@@ -65,7 +66,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 			})
 		},
 	}
-	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "delete all keys that begin with this text")
+	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "delete all keys under this prefix")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --prefix, list the keys instead of deleting them")
 	condition.addFlags(c.Flags(), "delete")
 	c.Flags().StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
@@ -76,6 +77,9 @@ func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOption
 	return a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
 		d, err := node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout})
 		a.warnOf(d.Warning)
+		if err == nil && len(d.Keys) == 0 && !a.quiet && !a.json {
+			a.note("no key begins with %q", prefix)
+		}
 		switch {
 		case err != nil:
 			return err

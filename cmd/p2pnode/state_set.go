@@ -143,7 +143,7 @@ func (a *app) write(ctx context.Context, o api.WriteOptions, f func(context.Cont
 		return err
 	}
 	defer c.Close()
-	return f(ctx, c, o)
+	return f(ctx, c.WithStaleWarning(a.warnStale), o)
 }
 
 func (a *app) showWritten(ctx context.Context, node *api.Client, w api.Written) error {

@@ -49,6 +49,10 @@ func (s *Server) authorize(mux *http.ServeMux, listener rights) http.Handler {
 		}
 		allowed := r.WithContext(context.WithValue(withActor(ctx, r, have), rightsKey, have))
 		defer func() { r.Pattern = allowed.Pattern }() // for the metrics
+		if refusal := refuseCondition(r); refusal != nil {
+			writeProblem(w, r, refusal)
+			return
+		}
 		s.setContactHeader(w, r)
 		mux.ServeHTTP(w, allowed)
 	})

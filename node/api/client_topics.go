@@ -9,7 +9,7 @@ import (
 )
 
 // WithStaleWarning returns a copy of the client that calls warn whenever a node that is not current on the topic
-// answers a read of keys or begins a watch. state is "syncing", "cut-off" or "not-admitted".
+// answers a read of keys, begins a watch or finds no key to delete. state is "syncing", "cut-off" or "not-admitted".
 func (c *Client) WithStaleWarning(warn func(state string)) *Client {
 	d := *c
 	d.conn.OnStale = nil

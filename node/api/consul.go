@@ -94,6 +94,10 @@ func (s *Server) consulServer(requests context.Context, routes http.Handler) *ht
 	server := s.server(requests, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.active.Add(1)
 		defer s.active.Done()
+		if refusal := refuseCondition(r); refusal != nil {
+			consul.Error(w, http.StatusBadRequest, "If-Match and If-None-Match are not supported")
+			return
+		}
 		admit(w, r, routes)
 	}))
 	server.ConnState = conns.Track

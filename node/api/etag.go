@@ -5,6 +5,7 @@ package api
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"net/http"
 	"strconv"
 	"strings"
 
@@ -34,6 +35,27 @@ func parseIfMatch(header string) (clock gossipstate.Clock, write uint64, ok bool
 	}
 	write, err = strconv.ParseUint(id, 16, 64)
 	return gossipstate.Clock(version), write, err == nil && write != 0 && len(id) == writeIDDigits
+}
+
+// refuseCondition returns an error if r would change something although its condition cannot be checked. Ignoring a condition
+// would turn it into a true one.
+func refuseCondition(r *http.Request) *Error {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return nil
+	}
+	writesKey := strings.HasPrefix(r.URL.Path, stateKeys) && (r.Method == http.MethodPut || r.Method == http.MethodDelete)
+	for _, name := range []string{"If-Match", "If-None-Match"} {
+		switch values := r.Header.Values(name); {
+		case len(values) == 0:
+		case !writesKey:
+			return invalid("header."+name, values[0], "applies only to PUT and DELETE of one key")
+		case len(values) > 1:
+			return invalid("header."+name, values[1], "may be given only once")
+		case values[0] == "":
+			return invalid("header."+name, "", "is empty, which is no condition; omit it to write in any case")
+		}
+	}
+	return nil
 }
 
 // condition parses If-Match and If-None-Match. It returns a nil clock for no condition, and a clock of 0 if the key must be absent.

@@ -43,6 +43,15 @@ func (s *Server) setContactHeader(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// withContact adds contactHeader to the response for err.
+func (s *Server) withContact(err error, topic string) error {
+	t := s.fullTopic(topic)
+	if t == nil {
+		return err
+	}
+	return huma.ErrorWithHeaders(err, http.Header{contactHeader: {string(t.Contact().State)}})
+}
+
 // contactWarning returns why the node is not current on t. It returns nil if it is, or if t is nil.
 func contactWarning(t *replica.Topic) *Problem {
 	if t == nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -361,6 +362,9 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 		return nil, err
 	}
 	w, err := do(t, o)
+	if errors.Is(err, replica.ErrNotFound) { // like a read, this tells only what the node has received
+		return nil, s.withContact(s.fail(err, in.Key), in.Topic)
+	}
 	if err != nil {
 		return nil, s.fail(err, in.Key)
 	}

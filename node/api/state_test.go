@@ -202,7 +202,7 @@ func TestConditionalWrites(t *testing.T) {
 	require.Equal(t, http.StatusOK, a.status, a.body)
 	require.Regexp(t, `^"3-`, a.header.Get("ETag"))
 
-	for _, bad := range []string{"2", `"two"`, `W/"2"`, `"0"`, "*", `"1", "2"`, `""`, `"18446744073709551616"`} {
+	for _, bad := range []string{"2", `"two"`, `W/"2"`, `"0"`, "*", `"1", "2"`, `""`, "", `"18446744073709551616"`} {
 		e := s.raw("PUT", "/v1/state/k", "x", "If-Match", bad).problem(t)
 		require.Equal(t, node.CodeValidation, e.Code, bad)
 		require.Equal(t, "header.If-Match", e.Errors[0].Location)
@@ -210,6 +210,23 @@ func TestConditionalWrites(t *testing.T) {
 	require.Equal(t, node.CodeValidation, s.raw("PUT", "/v1/state/k", "x", "If-None-Match", `"2"`).problem(t).Code)
 	require.Equal(t, node.CodeValidation,
 		s.raw("PUT", "/v1/state/k", "x", "If-None-Match", "*", "If-Match", `"1"`).problem(t).Code)
+}
+
+func TestAConditionThatCannotBeCheckedIsRefused(t *testing.T) {
+	t.Parallel()
+	s := serve(t, newFakeNode())
+	require.Equal(t, http.StatusOK, s.raw("PUT", "/v1/state/app/k", "kept").status)
+	for _, c := range [][4]string{
+		{"DELETE", "/v1/state/app/k", "If-Match", ""},
+		{"PUT", "/v1/state/app/k", "If-None-Match", ""},
+		{"DELETE", "/v1/state?prefix=app/", "If-Match", `"9"`},
+		{"POST", "/v1/stop", "If-None-Match", "*"},
+	} {
+		e := s.raw(c[0], c[1], "", c[2], c[3]).problem(t)
+		require.Equal(t, node.CodeValidation, e.Code, c)
+		require.Equal(t, "header."+c[2], e.Errors[0].Location)
+	}
+	require.Equal(t, "kept", s.raw("GET", "/v1/state/app/k?raw=true", "", "If-Match", "").body)
 }
 
 func TestWriteWaitsForMembers(t *testing.T) {
