@@ -83,6 +83,7 @@ type Inputs interface {
 	// Contact with the other holders.
 	DecideContact(now time.Time)
 	CheckSources(now time.Time) (unserved []string)
+	IsServedBy(member wire.ID, since, now time.Time) bool
 	LoseSource(peer wire.ID)
 
 	// Access lists and readers.
