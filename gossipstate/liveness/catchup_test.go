@@ -171,8 +171,10 @@ func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 		w.accuses(of[by], list...)
 	}
 	w.run(3500 * time.Millisecond)
-	w.table.Probed(id('a'), w.table.self, Reached, w.now) // three deaths start a sweep
-	w.run(500 * time.Millisecond)
+	w.table.Probed(id('a'), w.table.self, Reached, w.now) // three deaths start a sweep, which ends at the second answer
+	w.run(100 * time.Millisecond)
+	w.table.Probed(id('e'), w.table.self, Reached, w.now)
+	w.run(400 * time.Millisecond)
 	for _, name := range []byte(names) {
 		require.Equal(w.t, "dead", w.status(of[name]))
 		w.beat(id('e'), of[name].beat())
