@@ -6,7 +6,7 @@ import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
 import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
 import { memberAddresses, usableAddresses } from './addresses.js'
-import { acquire, release } from './connections.js'
+import { acquire, hasEnded, release } from './connections.js'
 import { NotAdmittedError, SYNC_ALLOWANCE } from './contact.js'
 import { describe } from './errors.js'
 import { NotServedError, PUBLIC_LISTS } from './feed.js'
@@ -424,7 +424,7 @@ export class Replicator {
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
       if (connection && results.length === 0) await this.#checkNetwork(connection, signal)
       else if (connection) this.#noteAnswer(connection)
-      throw new Error(`can't sync with ${target}: ${this.#reason(connection, cause)}`, { cause })
+      throw new Error(`can't sync with ${target}: ${await this.#reason(connection, cause, signal)}`, { cause })
     } finally {
       if (connection && results.length > 0) this.#noteAnswer(connection)
     }
@@ -507,12 +507,15 @@ export class Replicator {
    *
    * @param {Connection | undefined} connection undefined if the dial has failed
    * @param {any} cause
+   * @param {AbortSignal} signal
    */
-  #reason(connection, cause) {
+  async #reason(connection, cause, signal) {
     if (!connection) return describe(cause)
     if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
-    if (connection.status === 'open' || cause instanceof NotServedError) return describe(cause)
-    if (this.#source) return 'the connection was lost' // a node has served the client, so access is not the cause
+    if (cause instanceof NotServedError) return describe(cause)
+    // Once a node has served the client, access is not the cause.
+    if (this.#source) return connection.status === 'open' ? describe(cause) : 'the connection was lost'
+    if (!await hasEnded(connection, signal)) return describe(cause)
     return "the connection was closed; the client needs the link that 'p2pnode link' prints, an invite, " +
       `or 'p2pnode access grant ${this.#libp2p.peerId}'`
   }
