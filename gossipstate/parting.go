@@ -36,7 +36,11 @@ func (s *State) partingOf(ours, theirs *copyOf, lost Lost) parting {
 		p.mayFork = p.reverted || s.forked(ours, theirs, last.Version)
 	}
 	if p.mayFork {
-		p.base = min(last.Version, max(before, lost.Held, newestEqual(ours, theirs)))
+		proven := max(before, newestEqual(ours, theirs))
+		if lost.Held > proven && !s.forked(ours, theirs, lost.Held) { // the peer may have been reverted too
+			proven = lost.Held
+		}
+		p.base = min(last.Version, proven)
 	}
 	p.ourDrops = min(p.base, own.Floor)
 	if theirs.digest.Generation <= mine.trimmed && !p.mayFork {

@@ -17,11 +17,17 @@ const maxOwnHistory = 2048
 // ownHistory is what this process has signed on one topic.
 type ownHistory struct {
 	generations []wire.Generation
-	latest      []signedState            // by rising version
-	heldBy      map[wire.ID]wire.Version // the latest version that each member was seen to hold
+	latest      []signedState // by rising version
+	heldBy      map[wire.ID]holding
 }
 
-func newOwnHistory() ownHistory { return ownHistory{heldBy: map[wire.ID]wire.Version{}} }
+// holding is the latest version of this node that one process of a member was seen to hold.
+type holding struct {
+	process wire.Generation // of that member
+	version wire.Version
+}
+
+func newOwnHistory() ownHistory { return ownHistory{heldBy: map[wire.ID]holding{}} }
 
 type signedState struct {
 	version wire.Version
@@ -58,6 +64,16 @@ func (tt *Topic) Disowns(item wire.Item) bool {
 func (h *Holder) noteAgrees(peer wire.ID, topic string) {
 	tt := h.topics[topic]
 	if own, held := tt.State.Item(h.Self); held {
-		tt.own.heldBy[peer] = own.Version
+		running, _ := h.Members().State.Item(peer)
+		tt.own.heldBy[peer] = holding{running.Generation, own.Version}
 	}
+}
+
+// versionHeldBy returns the latest version of this node on tt that peer has held since its start, or 0. A crash can have cost
+// it an earlier copy, and it may then have taken one of another branch.
+func (h *Holder) versionHeldBy(tt *Topic, peer wire.ID) wire.Version {
+	if running, _ := h.Members().State.Item(peer); running.Generation != tt.own.heldBy[peer].process {
+		return 0
+	}
+	return tt.own.heldBy[peer].version
 }

@@ -235,7 +235,7 @@ func (h *Holder) merge(tt *Topic, lost recovery.Returned, now time.Time) error {
 	if err := errors.Join(h.renew(now), h.SignSalvaged(tt, now)); err != nil {
 		return err
 	}
-	returned := gossipstate.Lost{State: lost.State, Held: tt.own.heldBy[lost.From], Own: tt.own.generations}
+	returned := gossipstate.Lost{State: lost.State, Held: h.versionHeldBy(tt, lost.From), Own: tt.own.generations}
 	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), returned, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
 	if err != nil {
 		return err
