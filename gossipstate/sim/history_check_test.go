@@ -40,6 +40,7 @@ type write struct {
 	replaces    writeSet      // the writes that its node had seen
 	round       int           // how often the network had settled before
 	withoutList bool          // its node had no access list yet, and so knew no write rule
+	listsBefore int           // how many access lists had been signed
 
 	revoked     bool      // with its author, which ends it like an expiry
 	unverified  bool      // some node has dropped it as the copy of a revoked keeper
@@ -104,6 +105,8 @@ type checker struct {
 	rare       []exception // see useRare
 	branches   []*branch   // see history_hidden_revert_test.go
 	forks      []fork
+
+	signedLists []*gossipstate.Access // by the authority, oldest first
 
 	round      int           // how often the network has settled
 	latestWall time.Duration // see latestWallTime; as of the last change of a clock
@@ -172,7 +175,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
 		w.due = w.expires - n.ahead
 	}
-	w.round = c.round
+	w.round, w.listsBefore = c.round, len(c.signedLists)
 	w.withoutList = c.s.authority != nil && !accessListOf(n.proc).Held()
 	c.writes[m.Key] = append(c.writes[m.Key], w)
 	c.byValue[w.value] = w

@@ -348,7 +348,9 @@ func (f *fleet) editList(edit []gossipstate.Mutation) {
 	if len(edit) > 0 {
 		mustCommit(f.s.authority.proc, members, edit...)
 	}
+	f.dropOverriddenRules()
 	f.list = f.withLostRules(accessListOf(f.s.authority.proc))
+	f.signedLists = append(f.signedLists, accessListOf(f.s.authority.proc))
 	f.excuseUnadoptable(f.holders())
 }
 

@@ -16,6 +16,7 @@ const (
 	hiddenRevert       exception = "hidden revert"
 	onlyFollowerHadIt  exception = "only a follower had the delete and the value"
 	lateWithoutAccess  exception = "late write of a removed node"
+	outdatedRule       exception = "outdated write rule"
 )
 
 // maxRecoveryRestarts is how often a node may restart before it has got its lost writes back.
@@ -41,6 +42,8 @@ func (c *checker) excuseRareLoss(p *process, v *write) bool {
 		c.allowLoss(v, c.useRare(hiddenRevert))
 	case slices.ContainsFunc(c.writes[v.key], isAway):
 		c.noteExcuse(v, c.useRare(successorAway))
+	case c.hiddenByOutdatedRule(p, v):
+		c.noteExcuse(v, c.useRare(outdatedRule))
 	default:
 		return false
 	}
@@ -51,11 +54,15 @@ func (c *checker) excuseRareLoss(p *process, v *write) bool {
 func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading) bool {
 	v := c.valueOf(r)
 	successors := slices.DeleteFunc(slices.Clone(c.writes[v.key]), func(w *write) bool { return !w.replaces[v] })
+	isHidden := func(w *write) bool { return c.hiddenByOutdatedRule(p, w) }
+	mustCount := func(w *write) bool { return !isHidden(w) && !lossAffects(w, v) }
 	switch {
 	case len(successors) == 0 && c.hadTie(v, was):
 		c.noteExcuse(v, c.useRare(recoveryTie))
 	case c.revertHidesDelete(v):
 		c.allowReturn(v, c.useRare(hiddenRevert))
+	case slices.ContainsFunc(successors, isHidden) && !slices.ContainsFunc(successors, mustCount):
+		c.noteExcuse(v, c.useRare(outdatedRule))
 	case !c.isLate(v, v):
 		return false
 	case p.node.follows && len(successors) == 0:
@@ -66,6 +73,15 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 		return false
 	}
 	return true
+}
+
+// hiddenByOutdatedRule reports whether p has a list that forbids w, and such a list was signed before w was made. Its author then
+// did not know that list, or knew a later one. This excuses nothing once the network has settled.
+func (c *checker) hiddenByOutdatedRule(p *process, w *write) bool {
+	forbids := func(list *gossipstate.Access) bool {
+		return list != nil && list.Member(w.node.id) && !permitsWrite(list, w.node, w.key)
+	}
+	return forbids(accessListOf(p)) && slices.ContainsFunc(c.signedLists[:w.listsBefore], forbids)
 }
 
 // hadTie reports whether a node has had another write to which the author of v gave the same clock, on a disk that lacked v or

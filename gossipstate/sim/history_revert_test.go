@@ -92,6 +92,15 @@ func (f *fleet) excuseLostRules() {
 	}
 }
 
+// dropOverriddenRules forgets the lost rules that the authority has changed with a higher clock. The tombstone of such a change
+// may be gone in the end.
+func (f *fleet) dropOverriddenRules() {
+	maps.DeleteFunc(f.lostRules, func(key string, lost gossipstate.Mutation) bool {
+		own := ruleOn(f.s.authority.proc, key)
+		return own != nil && own.Clock > lost.Clock
+	})
+}
+
 // withLostRules returns what the authority's list will be after its recovery: a lost rule yields only to a higher clock.
 func (f *fleet) withLostRules(list *gossipstate.Access) *gossipstate.Access {
 	var winners []gossipstate.Mutation
