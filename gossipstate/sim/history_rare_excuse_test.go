@@ -35,11 +35,14 @@ func (c *checker) noteStart(n *node, key string) {
 func (c *checker) excuseRareLoss(p *process, v *write) bool {
 	heard := c.holdersHeardBy(p)
 	isAway := func(w *write) bool { return w.replaces[v] && !c.isStored(w, heard) }
+	hiddenSuccessor := slices.IndexFunc(c.writes[v.key], func(w *write) bool { return w.replaces[v] && c.revertHidesLoss(w) })
 	switch {
 	case v.startsWithout > maxRecoveryRestarts:
 		c.allowLoss(v, c.useRare(lostDuringRecovery))
 	case c.revertHidesLoss(v):
 		c.allowLoss(v, c.useRare(hiddenRevert))
+	case hiddenSuccessor >= 0: // v was withdrawn for that write, and the key goes with it
+		c.allowLoss(c.writes[v.key][hiddenSuccessor], c.useRare(hiddenRevert))
 	case slices.ContainsFunc(c.writes[v.key], isAway):
 		c.noteExcuse(v, c.useRare(successorAway))
 	case c.hiddenByOutdatedRule(p, v):

@@ -136,15 +136,22 @@ func (t *topic) isObsolete(w *sourced) bool {
 	return !t.holdsUnshown(w.Record)
 }
 
-// isOfLostBranch reports whether the value w cannot have been replaced, although a mark covers it. This node still shows an earlier
-// value, and knows of no dropped tombstone that could have ended w. The mark then describes another branch of a reverted owner.
+// isOfLostBranch reports whether the value w cannot have been replaced, although a mark covers it and this node still shows an
+// earlier value. The mark then describes another branch of a reverted owner.
 func (t *topic) isOfLostBranch(w *sourced, shown gossipstate.Record) bool {
 	if _, held := t.state.Item(w.source.Owner); held || !w.Live() || !shown.Live() {
 		return false
 	}
-	clock := writeOf(w.Record).Clock
-	followsShown := clock > shown.Entry.Clock && isNewer(w.Record, shown)
-	return followsShown && clock > t.state.DroppedClock()
+	arriving := writeOf(w.Record)
+	switch {
+	case arriving.Clock < shown.Entry.Clock, arriving.CompareOrigin(writeOf(shown)) <= 0, isNewer(shown, w.Record):
+		return false
+	case arriving.Clock > t.state.DroppedClock(): // no dropped tombstone can have ended w
+		return true
+	}
+	// A copy that had w would no longer have had an earlier write of the same process under that key.
+	earlier := t.sourceFor(shown)
+	return earlier.Owner == w.source.Owner && earlier.Generation == w.source.Generation && earlier.Version < w.source.Version
 }
 
 // isSameValue reports whether a and b are values of one write, whatever time they rank by.

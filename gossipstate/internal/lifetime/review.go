@@ -414,6 +414,8 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			}
 		case !t.matters(p) && t.mayWrite(key) && t.isAwaited(p.Entry):
 			// This node will adopt the entry, because holders that are away have yet to receive it.
+		case p.kind != replaced && (t.state.NeverHad(p.source, p.Record) || t.isOfLostBranch(&p.sourced, t.state.Latest(key))):
+			// The peer's copy or mark covers the value, but is of another branch of a reverted owner.
 		case p.kind == replaced, theirs.hasEnded(p):
 			t.endDeleted(p)
 		}
