@@ -66,34 +66,10 @@ func (t *Table) postpone(m *member, later func(at time.Time, interval time.Durat
 	}
 }
 
-// MaxGrace is the maximum scheduling-lag allowance (see Grace), so that a node under permanent CPU starvation still detects failures.
+// MaxGrace is the maximum scheduling-lag allowance, so that a node under permanent CPU starvation still detects failures.
 const MaxGrace = load.MaxGrace
 
-// surgeGrace is the allowance that surge gives at first (guess).
-const surgeGrace = 8 * time.Second
-
-// wokeAt records a scheduling-lag sample: a timer set for due fired at now. Call it for each Tick that a timer triggers.
-func (t *Table) wokeAt(due, now time.Time) {
-	t.meter.Woke(due, 0, now)
-	t.woke, t.grace = now, t.meter.Grace()
-}
-
-// surge reports that this process has just waited long for a CPU, which delays beats sooner than timers show it. It raises the allowance
-// to at least surgeGrace. Unless timers do fire late, the allowance is back at 0 within 25 s.
-func (t *Table) surge() {
-	t.meter.Starve()
-	t.grace = t.meter.Grace()
-}
-
-// SetGrace sets the allowance, limited to 0..MaxGrace. It replaces Woke and Surge for a caller that measures its own scheduling lag.
+// SetGrace sets the scheduling-lag allowance: the extra time, limited to 0..MaxGrace, that this node gives all members while it is
+// starved of CPU. An accusation comes that much later, and the suspicion timeout is stretched by the same factor. refusedTimeout
+// is not extended.
 func (t *Table) SetGrace(grace time.Duration) { t.grace = min(max(grace, 0), MaxGrace) }
-
-// currentGrace returns the scheduling-lag allowance: the extra time, from 0 to MaxGrace, that this node gives all members
-// while it is starved of CPU. It is 128 times the amount by which the average timer lag exceeds 62.5 ms, and returns to
-// 0 within 70 s after the starvation ends.
-//
-// An accusation comes that much later, and the suspicion timeout is stretched by the same factor. refusedTimeout is not extended.
-func (t *Table) currentGrace() time.Duration { return t.grace }
-
-// healthScore returns the local health score of this node, from 0 (healthy) to 3: the allowance in thirds of MaxGrace, rounded up.
-func (t *Table) healthScore() int { return int((3*t.grace + MaxGrace - 1) / MaxGrace) }

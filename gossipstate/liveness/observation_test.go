@@ -1,67 +1,14 @@
 package liveness
 
 import (
-	"cmp"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// timers fires a timer at every step for d, each late by the given amount. The table's own time does not advance.
-func (w *world) timers(d, step, late time.Duration) {
-	now := cmp.Or(w.table.woke, epoch)
-	for range d / step {
-		now = now.Add(step)
-		w.table.wokeAt(now.Add(-late), now)
-	}
-}
-
-// starve raises the scheduling-lag allowance to its maximum. It stays there, because world.run reports no timers.
-func (w *world) starve() {
-	w.timers(time.Minute, time.Second, time.Second)
-	require.Equal(w.t, MaxGrace, w.table.currentGrace())
-	require.Equal(w.t, 3, w.table.healthScore())
-}
-
-func TestLagAllowanceFollowsTimerLateness(t *testing.T) {
-	for name, c := range map[string]struct{ step, late, grace time.Duration }{
-		"early":          {time.Second, -time.Second, 0},
-		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
-		"one long pause": {time.Hour, time.Hour, 0},
-		"short of time":  {time.Second, 125 * time.Millisecond, 8 * time.Second},
-		"always stalled": {time.Minute, time.Minute, MaxGrace},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.timers(time.Hour, c.step, c.late)
-			require.Equal(t, c.grace, w.table.currentGrace().Round(time.Millisecond))
-		})
-	}
-}
-
-func TestLagAllowanceOutlastsTheLagAtAnyTimerRate(t *testing.T) {
-	for _, step := range []time.Duration{100 * time.Millisecond, interval} {
-		w := newWorld(t)
-		w.starve()
-		w.timers(30*time.Second, step, 0)
-		require.Greater(t, w.table.currentGrace(), MaxGrace/2)
-		w.timers(40*time.Second, step, 0)
-		require.Zero(t, w.table.currentGrace())
-	}
-}
-
-func TestLoadSurgeGivesABriefLagAllowance(t *testing.T) {
-	w := newWorld(t)
-	w.table.surge()
-	require.Equal(t, surgeGrace, w.table.currentGrace())
-	w.timers(25*time.Second, interval, 0)
-	require.Zero(t, w.table.currentGrace())
-	w.starve()
-	starved := w.table.currentGrace()
-	w.table.surge()
-	require.Equal(t, starved, w.table.currentGrace())
-}
+// starve raises the scheduling-lag allowance to its maximum.
+func (w *world) starve() { w.table.SetGrace(MaxGrace) }
 
 func TestAStarvedNodeProbesAndAccusesLater(t *testing.T) {
 	for name, lose := range map[string]func(*world, *actor){

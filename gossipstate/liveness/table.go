@@ -13,7 +13,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -35,9 +34,9 @@ var (
 // because of its own pause.
 //
 // Besides passing in what it receives, the caller must do the following:
-//   - At Due, call Woke and Tick. Then publish the list from Suspects if it has changed, send the Probes, and sign a
+//   - At Due, call SetGrace and Tick. Then publish the list from Suspects if it has changed, send the Probes, and sign a
 //     digest if MustSign returns true.
-//   - With each of its own beats, call relayTo for every neighbour. Do so sooner for a neighbour for which Urgent
+//   - With each of its own beats, send a frame to every neighbour. Do so sooner for a neighbour for which Urgent
 //     returns true.
 type Table struct {
 	cfg         Config
@@ -54,11 +53,9 @@ type Table struct {
 	checkBuf    []*member     // scratch buffer of Tick
 	forgetAt    time.Time     // no member can be forgotten before this time
 	counters    Counters
-	last        time.Time // time of the latest input
-	ticked      time.Time // time of the latest Tick
-	grace       time.Duration
-	meter       load.Meter // fed by Woke and Surge
-	woke        time.Time  // latest call of Woke
+	last        time.Time     // time of the latest input
+	ticked      time.Time     // time of the latest Tick
+	grace       time.Duration // see SetGrace
 
 	started      time.Time // when the table was created
 	joined       time.Time // when it got its first neighbour, or regained neighbours after a partition; zero before

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -76,4 +77,37 @@ func TestCongestionGivesGraceButIsNotStarvation(t *testing.T) {
 		starved.Woke(start.Add(passed), 0, start.Add(passed+Starved))
 	}
 	require.True(t, starved.WasStarved())
+}
+
+// fireTimers fires a timer at every step for d, each late by the given amount.
+func fireTimers(m *Meter, d, step, late time.Duration) {
+	now := cmp.Or(m.woke, start)
+	for range d / step {
+		now = now.Add(step)
+		m.Woke(now.Add(-late), 0, now)
+	}
+}
+
+func TestGraceFollowsTheLatenessOfTimers(t *testing.T) {
+	for name, c := range map[string]struct{ step, late, grace time.Duration }{
+		"early":          {time.Second, -time.Second, 0},
+		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
+		"short of time":  {time.Second, 125 * time.Millisecond, 8 * time.Second},
+		"always stalled": {time.Minute, time.Minute, MaxGrace},
+	} {
+		var m Meter
+		fireTimers(&m, time.Hour, c.step, c.late)
+		require.Equal(t, c.grace, m.Grace().Round(time.Millisecond), name)
+	}
+}
+
+func TestGraceOutlastsTheLagAtAnyTimerRate(t *testing.T) {
+	for _, step := range []time.Duration{100 * time.Millisecond, time.Second} {
+		var m Meter
+		fireTimers(&m, time.Minute, time.Second, time.Second)
+		fireTimers(&m, 30*time.Second, step, 0)
+		require.Greater(t, m.Grace(), MaxGrace/2)
+		fireTimers(&m, 40*time.Second, step, 0)
+		require.Zero(t, m.Grace())
+	}
 }
