@@ -1,6 +1,8 @@
 package silence
 
-// This file reads the acknowledgements of a connection from its transport.
+// This file decides from a transport's counters whether a connection is silent: it has sent something that needs an answer, and
+// has got none between two checks. TCP reports unacknowledged data directly. QUIC reports only how many packets it has sent and
+// received, so several packets must have left without any arriving.
 
 import (
 	"encoding/binary"
@@ -14,19 +16,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 )
 
-// unansweredPackets is how many QUIC packets show that one needs an answer. An idle connection may end with acknowledgements, which
-// get none, whereas a lost packet is repeated in pairs.
+// unansweredPackets is how many QUIC packets must be sent without an answer. One or two may be acknowledgements, which need none.
+// A lost packet is followed by two probes, which makes three.
 const unansweredPackets = 3
 
 // acks is what a transport shows of one connection.
 type acks struct {
-	known    bool   // the other fields are valid
-	received uint64 // grows with each answer
-	sent     uint64 // QUIC only: packets
-	pending  bool   // TCP only: data is unacknowledged or unsent
-	isTCP    bool
-	heard    uint64        // TCP only: bytes of data from the peer, which a proxy does not make up
+	known    bool          // false if the transport shows nothing, as for a relayed connection
+	received uint64        // grows with each answer
 	timeout  time.Duration // within which the transport expects an answer
+
+	sent uint64 // QUIC packets
+
+	isTCP   bool
+	pending bool   // TCP data is unacknowledged or unsent
+	heard   uint64 // bytes of TCP data from the peer; unlike acknowledgements, they cannot come from a proxy
 }
 
 // answerTimeout is twice the probe timeout of RFC 9002, section 6.2.1, so that one lost packet is no silence.
@@ -43,14 +47,15 @@ type progress struct {
 // isSilent reports whether the connection has waited for an answer since the previous check, and has got none. It counts checks
 // instead of time, so that a process that was suspended suspects nothing.
 func (p *progress) isSilent(now acks) bool {
-	before := p.acks
-	switch {
-	case !before.known, now.received != before.received:
-	case now.sent >= before.sent+unansweredPackets:
-		return true
-	case now.sent > 0:
-		return false // keep the count
-	case now.pending && before.pending:
+	before, isQUIC := p.acks, now.sent > 0
+	if answered := now.received != before.received; answered || !before.known {
+		p.acks = now
+		return false
+	}
+	if isQUIC { // the packets of several checks add up
+		return now.sent >= before.sent+unansweredPackets
+	}
+	if now.pending && before.pending {
 		return true
 	}
 	p.acks = now
