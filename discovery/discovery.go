@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -38,6 +39,9 @@ type Discovery struct {
 
 // New returns a Discovery for h, which does nothing until Run is called. It fails if cfg.Validate does.
 func New(h host.Host, cfg Config) (*Discovery, error) {
+	if h == nil {
+		return nil, errors.New("the libp2p host is nil")
+	}
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

@@ -18,9 +18,10 @@ import (
 var _ = []any{replicate}
 
 func TestEmbeddingSnippetsAreCompiled(t *testing.T) {
-	source := read(t, "embedding_test.go") + read(t, "embedding_node_test.go") + read(t, "embedding_client_test.go")
+	source := read(t, "embedding_test.go") + read(t, "embedding_node_test.go") + read(t, "embedding_client_test.go") +
+		read(t, "embedding_testing_test.go")
 	snippets := goSnippet.FindAllStringSubmatch(read(t, "embedding.md"), -1)
-	require.Len(t, snippets, 6)
+	require.Len(t, snippets, 7)
 	requireSnippetsIn(t, source, snippets)
 }
 

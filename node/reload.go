@@ -5,10 +5,10 @@ package node
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -22,12 +22,13 @@ import (
 // If the settings are invalid, or Network.Link now leads to another network, nothing changes and the error is an *Error. The other errors are those of SetTags.
 func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = n.callerError(public(err)) }()
+	cfg = deep.Copy(cfg)
 	cfg.applyLink()
 	if err := n.checkReloadedLink(&cfg.Network); err != nil {
 		return err
 	}
 	next := n.cfg
-	next.Node.Tags, next.Network.Bootstrap, next.Work = maps.Clone(cfg.Node.Tags), slices.Clone(cfg.Network.Bootstrap), cfg.Work
+	next.Node.Tags, next.Network.Bootstrap, next.Work = cfg.Node.Tags, cfg.Network.Bootstrap, cfg.Work
 	next.Services = cfg.Services
 	if err := next.Validate(); err != nil {
 		return err
@@ -50,7 +51,7 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	}
 	topics := n.ConfiguredTopics()
 	if len(cfg.Network.Topics) > 0 && cfg.Network.Topics[0] == topics[0] {
-		topics = slices.Clone(cfg.Network.Topics)
+		topics = cfg.Network.Topics
 	}
 	applyHandlers, err := n.prepareHandlers(cfg.Handlers, topics)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
@@ -48,7 +49,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	}
 	s.ClockOffset, s.Memory, s.Problems = replica.ClockOffset(r.Members), Memory{Used: room.Used, Limit: room.Limit}, r.Problems
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return strings.Compare(a.Level, b.Level) }) // errors before warnings
-	return s, nil
+	return deep.Copy(s), nil
 }
 
 func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {

@@ -413,7 +413,7 @@ func (s *subject) check(l *listener, writers []*writer, last life) life {
 // entries returns the entries of a snapshot by key.
 func entries(s *replica.Snapshot) map[string]gossipstate.Entry {
 	all := map[string]gossipstate.Entry{}
-	for _, e := range s.Entries() {
+	for _, e := range s.Entries("") {
 		all[e.Key] = e
 	}
 	return all

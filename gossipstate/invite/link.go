@@ -3,12 +3,15 @@ package invite
 // This file holds the link with which any peer subscribes to a topic.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -38,6 +41,29 @@ func (l Link) String() string {
 		b.add(fieldSecret, s[:])
 	}
 	return b.encode(linkPrefix)
+}
+
+// LinkTo returns a link to a topic of r that names only r's host. In a private network the topic must be published.
+// A whole node has Node.Link, which also names other members and relays.
+func LinkTo(ctx context.Context, r *replica.Replica, topic string) (Link, error) {
+	held, err := r.Topic(topic)
+	if err != nil {
+		return Link{}, err
+	}
+	list, err := r.Access(ctx)
+	if err != nil {
+		return Link{}, err
+	}
+	link := Link{Network: r.Network(), Topic: held.Name(), Authorities: list.Authorities}
+	link.Peers = []peer.AddrInfo{*host.InfoFromHost(r.Host())}
+	if text := r.Secret(); text != "" && !r.HasAuthorities() {
+		secret, err := gate.ParseSecret(text)
+		if err != nil {
+			return Link{}, err
+		}
+		link.Secrets = []gate.Secret{secret}
+	}
+	return link, nil
 }
 
 // ParseLink reads the link in a text of up to 256 KiB. The link may be wrapped over lines and surrounded by other text,

@@ -40,6 +40,9 @@ const (
 // While no member or no authority can be reached, Redeem retries until ctx ends, and passes each cause to waiting, which may be nil.
 // Errors: ErrExpired, ErrSpent, ErrRevoked, or that of ctx together with the last cause.
 func (t Token) Redeem(ctx context.Context, h host.Host, waiting func(cause error)) error {
+	if h == nil {
+		return errors.New("the libp2p host is nil")
+	}
 	self, err := replica.OwnerOf(h.ID())
 	if err != nil {
 		return err

@@ -88,7 +88,7 @@ func (t *SavedTopic) noteDropped(s *gossipstate.State) {
 
 // ownedKeys counts the values in s under "~/", without those of layers, and under "work/". Only keys with prefix count.
 func ownedKeys(s *Snapshot, prefix string) (owned, work int) {
-	for _, e := range s.Entries() {
+	for _, e := range s.entries() {
 		switch {
 		case e.Tombstone || !strings.HasPrefix(e.Key, prefix) || gossipstate.Shared(s.topic, e.Key):
 		case strings.HasPrefix(e.Key, gossipstate.WorkPrefix):

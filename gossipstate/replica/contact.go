@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
@@ -42,7 +43,7 @@ type Contact struct {
 	State   ContactState
 	Empty   bool      // the node has never had the topic's state, not even in an earlier process
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
-	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
+	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State
 	// AsOf is the time, on this machine's clock, as of which the copy of a Follower or a reader is complete: it has all that a current
 	// member had then. It is zero before the first sync with such a member, and in a member.
 	AsOf time.Time `json:",omitzero"`
@@ -103,6 +104,7 @@ type contactList struct {
 
 func (l *contactList) of(topic string) Contact {
 	if c, decided := l.topics[topic]; decided {
+		c.Missing = slices.Clone(c.Missing)
 		return c
 	}
 	return Contact{Topic: topic, State: ContactSyncing}
@@ -130,7 +132,7 @@ func (t *Reader) WatchContact(ctx context.Context) iter.Seq2[Contact, error] {
 		for err == nil {
 			list := t.r.contacts.Load()
 			if c := list.of(t.name); !c.same(last) {
-				if last = c; !yield(c, nil) {
+				if last = c; !yield(deep.Copy(c), nil) {
 					return
 				}
 			}

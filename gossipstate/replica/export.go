@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -57,8 +59,14 @@ func (s *Snapshot) Digest() gossipstate.Digest {
 // signed.
 func (s *Snapshot) Heard() time.Time { return s.heard }
 
-// Entries returns all entries, including tombstones, in (version, key) order. Their slices are shared and must not be modified.
-func (s *Snapshot) Entries() []gossipstate.Entry {
+// Entries returns the entries under prefix, including tombstones, in (version, key) order.
+func (s *Snapshot) Entries(prefix string) []gossipstate.Entry {
+	isOther := func(e gossipstate.Entry) bool { return !strings.HasPrefix(e.Key, prefix) }
+	return deep.Copy(slices.DeleteFunc(slices.Clone(s.entries()), isOther))
+}
+
+// entries returns all entries. Their slices may belong to the state.
+func (s *Snapshot) entries() []gossipstate.Entry {
 	if s.excerpt != nil {
 		return s.excerpt.entries
 	}

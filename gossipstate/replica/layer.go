@@ -101,7 +101,7 @@ func (t *Topic) FormerWork(ctx context.Context) (values []Value, err error) {
 	err = t.read(ctx, func(tb *loop, tt *topicState) {
 		for _, k := range tt.FormerWork() {
 			if _, returned := tt.State.Item(k.Owner); !returned || tb.view.Access().ReadOnly(k.Owner) {
-				values = append(values, Value{Owner: PeerOf(k.Owner), Key: k.Key, Value: k.Value})
+				values = append(values, Value{Owner: PeerOf(k.Owner), Key: k.Key, Value: k.Value}.owned())
 			}
 		}
 	})

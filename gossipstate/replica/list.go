@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/borrow"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 )
 
@@ -25,8 +26,13 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 		return nil, err
 	}
 	values := slices.Grow([]Value(nil), len(found.records))
+	borrows := borrow.Allowed(ctx)
 	for _, rec := range found.records {
-		values = append(values, found.value(rec))
+		v := found.value(rec)
+		if !borrows {
+			v = v.owned()
+		}
+		values = append(values, v)
 	}
 	return values, nil
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -93,7 +94,7 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	}
 	var err error
 	stopped := r.do(ctx, func(t *loop) {
-		mutations := slices.DeleteFunc(t.view.DescriptionChanges(d.values()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
+		mutations := slices.DeleteFunc(t.view.DescriptionChanges(deep.Copy(d.values())), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
 		if len(mutations) > 0 {
 			_, err = t.holder.Commit(t.view.Members(), t.view.WithTopicList(mutations), time.Now())
 		}
@@ -152,7 +153,7 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 }
 
 // Grace returns the scheduling-lag allowance: the extra time that this node allows before it considers a member silent, because the node
-// itself is starved of CPU. It is normally 0. See liveness.Table.Grace.
+// itself is starved of CPU. It is normally 0. See liveness.Table.SetGrace.
 func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
 	err = r.do(ctx, func(t *loop) { grace = t.view.Meter.Grace() })
 	return grace, err

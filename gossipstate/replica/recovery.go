@@ -15,7 +15,7 @@ const CauseRecovered Cause = "recovered"
 // deleted, and of merges that failed, with the label blocked.
 const CountRecovery = "recovery"
 
-// Recovery describes whether this node has all its own writes that peers hold.
+// Recovery describes the writes that peers hold and that this node cannot get.
 type Recovery struct {
 	// Blocked is why writes that this node had lost cannot be merged into its state: it wraps *gossipstate.QuotaError or ErrNotStored.
 	// Until they are merged, peers that hold them refuse this node's new writes on that topic. The merge is retried every 5 s. Nil when
@@ -24,12 +24,15 @@ type Recovery struct {
 	// Holders are live members that hold such writes and have not been able to hand them back, because neither side can dial the other
 	// or the merge is blocked. They refuse this node's new writes meanwhile.
 	Holders []peer.ID
+	// Mismatching are the members whose state this node lacks, because it repeatedly arrives with entries that they have not signed.
+	Mismatching []peer.ID
 }
 
 // Recovery reports whether this node has all its own writes that peers hold.
 func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
 	err = r.do(ctx, func(t *loop) {
 		recovery = Recovery{Blocked: t.view.RecoveryBlocked(), Holders: peersOf(t.view.UnreachedHolders())}
+		recovery.Mismatching = peersOf(t.view.Mismatching())
 	})
 	return recovery, err
 }

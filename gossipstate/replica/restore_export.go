@@ -186,11 +186,11 @@ func (b *backup) add(s *Snapshot) error {
 		return ErrBackupTooLarge
 	}
 	if s.topic != wire.Members {
-		b.Add(s.topic, s.Digest(), s.Entries(), b.saved)
+		b.Add(s.topic, s.Digest(), s.entries(), b.saved)
 		return nil
 	}
 	inList := func(e wire.Entry) bool { return strings.HasPrefix(e.Key, gossipstate.AccessPrefix) }
-	if len(b.roots) == 0 || !slices.ContainsFunc(s.Entries(), inList) {
+	if len(b.roots) == 0 || !slices.ContainsFunc(s.entries(), inList) {
 		return nil
 	}
 	b.AddAuthority(s.Digest())

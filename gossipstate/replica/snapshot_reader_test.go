@@ -51,7 +51,7 @@ func TestSnapshotReaderVerifiesWhatItDoesNotKeep(t *testing.T) {
 		parts := signedParts(t)
 		s, err := read(parts)
 		require.NoError(t, err, name)
-		require.Len(t, s.Entries(), tt.entries, name)
+		require.Len(t, s.Entries(""), tt.entries, name)
 		require.Equal(t, tt.tooLarge, s.tooLarge(), name)
 		require.Equal(t, parts[0].Digest, s.Digest(), name)
 

@@ -3,6 +3,7 @@
 package replica
 
 import (
+	"bytes"
 	"fmt"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// Value is one entry as a reader sees it. The zero Value means no entry. Its slices are shared and must not be modified.
+// Value is one entry as a reader sees it. The zero Value means no entry. The caller owns its slices.
 type Value struct {
 	Key         string
 	Owner       peer.ID
@@ -27,6 +28,12 @@ type Value struct {
 	// Author is the original writer, as claimed by Owner, if Owner has adopted the entry; otherwise "". Watchers get no event when only
 	// Owner changes.
 	Author peer.ID
+}
+
+// owned returns v with slices that the state does not share.
+func (v Value) owned() Value {
+	v.Value, v.Ext = bytes.Clone(v.Value), bytes.Clone(v.Ext)
+	return v
 }
 
 // Written is the result of a write.

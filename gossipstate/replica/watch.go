@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
@@ -124,13 +125,17 @@ func copiesOf(events []*Event) iter.Seq[Event] {
 	}
 }
 
-// shown leaves out the events of the keys that the handle hides.
+// shown leaves out the events of the keys that the handle hides, and gives the others their own bytes.
 func (t *Reader) shown(events iter.Seq[Event], prefix string) iter.Seq[Event] {
-	if !t.userKeys {
-		return events
-	}
 	return func(yield func(Event) bool) {
-		events(func(e Event) bool { return t.hides(e.New.Key, prefix) || yield(e) })
+		for e := range events {
+			if t.hides(e.New.Key, prefix) {
+				continue
+			}
+			if e.Old, e.New = e.Old.owned(), e.New.owned(); !yield(e) {
+				return
+			}
+		}
 	}
 }
 
@@ -330,7 +335,7 @@ func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error]
 				events = append(events, Transition{})
 			}
 			for _, e := range events {
-				if !yield(e, nil) {
+				if !yield(deep.Copy(e), nil) {
 					return
 				}
 			}

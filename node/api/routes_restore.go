@@ -155,9 +155,9 @@ func (r *restorer) addJobs(s *replica.Snapshot) error {
 		return nil
 	}
 	owner := nonce.ID(s.Digest().Owner)
-	for _, e := range s.Entries() {
-		if !e.Tombstone && strings.HasPrefix(e.Key, nonce.Prefix) && strings.HasPrefix(e.Key, r.options.Prefix) {
-			r.jobs[s.Topic()] = append(r.jobs[s.Topic()], worker.Change{Owner: owner, Key: strings.Clone(e.Key), Value: slices.Clone(e.Value)})
+	for _, e := range s.Entries(nonce.Prefix) {
+		if !e.Tombstone && strings.HasPrefix(e.Key, r.options.Prefix) {
+			r.jobs[s.Topic()] = append(r.jobs[s.Topic()], worker.Change{Owner: owner, Key: strings.Clone(e.Key), Value: e.Value})
 			r.jobBytes += e.Size()
 		}
 	}

@@ -3,6 +3,7 @@
 package consensus
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -52,7 +53,7 @@ type Record struct {
 	Author  peer.ID
 	Time    time.Time // by the leader's clock, in whole milliseconds; it can go back at a change of leader
 	Name    string
-	Payload []byte // must not be modified
+	Payload []byte
 }
 
 // Gap reports records that the voters no longer retain, from the number From to the number To.
@@ -148,7 +149,8 @@ func (r *reader) deliverSegment(s fsm.Segment) error {
 	r.at.Seq, r.fromOldest = s.After, false
 	for _, record := range s.Records {
 		next := Cursor{r.at.Group, r.at.Seq + 1}
-		err := r.deliver(Delivery{Cursor: next, Record: &Record{next.Seq, replica.PeerOf(record.Author), record.Time, record.Name, record.Payload}})
+		own := &Record{next.Seq, replica.PeerOf(record.Author), record.Time, record.Name, bytes.Clone(record.Payload)}
+		err := r.deliver(Delivery{Cursor: next, Record: own})
 		if err != nil {
 			return err
 		}

@@ -85,7 +85,7 @@ type Request struct {
 	ID      uint64  // random, and the same for all targets of the query
 	From    peer.ID // the authenticated asker
 	Name    string
-	Payload []byte // must not be modified
+	Payload []byte
 }
 
 // Responder answers a query with at most MaxPayload bytes. It is called concurrently and must return when ctx ends, which happens at the

@@ -3,6 +3,7 @@
 package query
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -122,7 +123,8 @@ func (s *Service) start(key callKey, req request) (*call, response) {
 	s.calls[key] = c
 	s.running.Go(func() {
 		c.result = responseOf(callback.Call(ctx, s.callbacks, "responder "+req.name, func() ([]byte, error) {
-			return f(ctx, Request{ID: req.id, From: key.from, Name: req.name, Payload: req.payload})
+			answer, err := f(ctx, Request{ID: req.id, From: key.from, Name: req.name, Payload: bytes.Clone(req.payload)})
+			return bytes.Clone(answer), err
 		}))
 		s.count(s.counters.Served, c.result.status)
 		close(c.done)

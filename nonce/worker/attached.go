@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -49,7 +50,7 @@ func (p *Pool) Attach(ctx context.Context, a Attachment) error {
 	if len(a.Jobs) > MaxAttached {
 		return &JobError{Err: fmt.Errorf("%d attached jobs, at most %d", len(a.Jobs), MaxAttached)}
 	}
-	a.Jobs = slices.Clone(a.Jobs)
+	a = deep.Copy(a)
 	for i := range a.Jobs {
 		job := &a.Jobs[i]
 		if job.Attached, job.Note = true, a.Note; job.Cell == 0 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -84,7 +85,7 @@ func (p *Pool) Outputs(ctx context.Context, id nonce.JobID, from uint64, limit i
 			outputs[i].Failure.Stderr = open(o.Failure.Sealed, o.Worker)
 		}
 	}
-	return outputs, nil
+	return deep.Copy(outputs), nil
 }
 
 // Retry continues a canceled job or a failed exec job of this node. Each unfinished cell has its full number of attempts. The job keeps

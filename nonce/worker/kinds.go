@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 )
 
 // A call of a kind may take kindTimeout, or kindSlack times what its rate promises if that is longer. Guesses.
@@ -53,7 +54,7 @@ func callKind[T any](k *guardedKind, limit time.Duration, f func() (T, error)) (
 func (k *guardedKind) Name() string { return k.name }
 
 func (k *guardedKind) Complete(j *nonce.Job) error {
-	job := *j // an abandoned call must not write to the caller's job
+	job := deep.Copy(*j) // an abandoned call must not write to the caller's job
 	completed, err := callKind(k, kindTimeout, func() (*nonce.Job, error) { return &job, k.kind.Complete(&job) })
 	if err == nil {
 		*j = *completed
@@ -62,7 +63,7 @@ func (k *guardedKind) Complete(j *nonce.Job) error {
 }
 
 func (k *guardedKind) Open(j *nonce.Job) (nonce.Problem, error) {
-	job := *j
+	job := deep.Copy(*j)
 	return k.open(func() (nonce.Problem, error) { return k.kind.Open(&job) })
 }
 
@@ -82,7 +83,7 @@ type guardedShareKind struct {
 }
 
 func (k guardedShareKind) OpenTarget(j *nonce.Job, target nonce.Target) nonce.Problem {
-	job := *j
+	job := deep.Copy(*j)
 	problem, err := k.open(func() (nonce.Problem, error) { return k.shares.OpenTarget(&job, target), nil })
 	if err != nil {
 		failed := &guardedProblem{kind: k.guardedKind, rate: 1}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -316,7 +317,7 @@ func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 	slices.SortFunc(jobs, func(a, b nonce.Progress) int {
 		return cmp.Or(a.Submitted.Compare(b.Submitted), a.ID.Compare(b.ID))
 	})
-	return jobs, nil
+	return deep.Copy(jobs), nil
 }
 
 // Job returns the progress of one job. For an unknown job, the error wraps ErrNotFound.
@@ -334,7 +335,7 @@ func (p *Pool) Job(ctx context.Context, id nonce.JobID) (nonce.Progress, error) 
 	if !ok {
 		return nonce.Progress{}, fmt.Errorf("job %v: %w", id, ErrNotFound)
 	}
-	return progress, nil
+	return deep.Copy(progress), nil
 }
 
 // Intervals at which Watch yields.

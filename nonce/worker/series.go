@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -148,7 +149,7 @@ func (p *Pool) Series(ctx context.Context) ([]Series, error) {
 	if err != nil {
 		return nil, err
 	}
-	return all, nil
+	return deep.Copy(all), nil
 }
 
 func (l *loop) describeSeries(submitter nonce.ID, now time.Time) Series {
@@ -161,7 +162,7 @@ func (l *loop) describeSeries(submitter nonce.ID, now time.Time) Series {
 	for _, id := range l.attachedJobs(submitter) {
 		def, _, _ := l.board.Job(id)
 		progress, _ := l.progress(id)
-		out.Jobs = append(out.Jobs, SeriesJob{progress, slices.Clone(def.Payload)})
+		out.Jobs = append(out.Jobs, SeriesJob{progress, def.Payload})
 		run := l.running[id]
 		if run == nil {
 			continue

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 )
 
 // watchInterval is how often Watch computes its result again.
@@ -31,7 +32,7 @@ type Filter struct {
 	Estimate bool
 }
 
-// Result is the aggregate of one gauge. Its slices must not be modified.
+// Result is the aggregate of one gauge.
 type Result struct {
 	Name string
 	// Summary covers the selected members. That of an estimate has no samples, quantiles or owners, and its Sum is Mean times Count.
@@ -147,7 +148,7 @@ func (a *Aggregator) Watch(ctx context.Context, name string, f Filter) iter.Seq2
 				yield(Result{}, cmp.Or(ctx.Err(), err))
 				return
 			}
-			if !reflect.DeepEqual(r, last) && !yield(r, nil) {
+			if !reflect.DeepEqual(r, last) && !yield(deep.Copy(r), nil) {
 				return
 			}
 			last = r

@@ -39,6 +39,7 @@ type Topic struct {
 	lost       *recovery.Inbox          // states of this node that peers have handed back
 	Merged     gossipstate.Version      // own version of the latest merge of such a state; 0 if there was none
 	own        ownHistory
+	mismatches map[wire.ID]int // by owner: snapshots with a wrong root since its last update
 	formerWork formerWork
 	withheldBy wire.ID // the member that has reported contact.Withholding, or zero
 	// unrenewed is why this node's state of an earlier generation could not be signed again. Until it is, nothing else may
@@ -105,6 +106,7 @@ func (h *Holder) resetTopic(name string) *Topic {
 		Name: name, Self: h.Self, Domain: domain, Phase: TopicLeft, began: h.env.Now(),
 		State: gossipstate.New(cfg), items: reconcile.NewItems(h.rng), Pacer: policy.NewPacer(h.Self, &h.Meter),
 		claims: map[gossipstate.ID]claim{}, lost: recovery.NewInbox(domain, h.Self), own: newOwnHistory(),
+		mismatches: map[wire.ID]int{},
 	}
 	tt.Tree = h.newTree(tt)
 	h.all = append(slices.DeleteFunc(h.all, func(old *Topic) bool { return old.Name == name }), tt)

@@ -113,6 +113,7 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
 		h.count(countDropped, "root_mismatch")
+		h.noteMismatch(tt, u)
 		if a.Cause == CauseSync { // even for a flagged owner, because further syncs would only repeat the delta
 			h.pulls.Request(h.PolicyView(now), tt.Key(owner), a.From, now)
 		} else {
@@ -283,6 +284,7 @@ func (h *Holder) announce(mutations []gossipstate.Mutation, now time.Time) error
 func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Result, a Arrival, now time.Time) {
 	digest, _, _ := tt.State.Digest(owner)
 	tt.refreshItem(owner)
+	delete(tt.mismatches, owner)
 	tt.observe(&result.Old, &digest, a.Heard, now)
 	if h.cfg.Tracer != nil {
 		h.cfg.Tracer.Applied(tt, &result.Old, &digest, a)

@@ -11,13 +11,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/borrow"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 // Owner is all that one owner has under a prefix, as of one of its commits.
 type Owner struct {
 	ID     peer.ID
-	Values []replica.Value // live entries, sorted by key; none if the owner has no more, or has been forgotten
+	Values []replica.Value // its live entries by key, which must not be modified; none if it has no more, or has been forgotten
 }
 
 // Follow yields the owners whose keys under prefix may have changed, sorted by ID. The first batch has every owner that has such keys,
@@ -101,7 +102,7 @@ func (c *cursor) read(ctx context.Context) ([]Owner, error) {
 	}
 	batch := make([]Owner, 0, len(c.changed))
 	for _, id := range slices.Sorted(maps.Keys(c.changed)) {
-		values, err := c.topic.List(ctx, replica.ListOptions{Prefix: c.prefix, Owner: id})
+		values, err := c.topic.List(borrow.Values(ctx), replica.ListOptions{Prefix: c.prefix, Owner: id})
 		if err != nil {
 			return nil, err
 		}

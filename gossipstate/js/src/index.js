@@ -13,7 +13,7 @@ import { InviteError, parseInvite, parseLink } from './invite.js'
 import { uint64 } from './protobuf.js'
 import { MemoryFullError, Replicator } from './replicator.js'
 import { cutSecret, proveSecrets } from './secret.js'
-import { peerIdOf, View } from './view.js'
+import { copyOf, peerIdOf, View } from './view.js'
 import { validName } from './wire.js'
 
 /**
@@ -67,7 +67,7 @@ import { validName } from './wire.js'
  * @property {'event'} type
  * @property {EventID} id
  * @property {string} name
- * @property {Uint8Array} payload It must not be modified.
+ * @property {Uint8Array} payload
  * @property {number} time The author's clock, as Unix time in ms.
  * @property {'fifo' | 'causal'} order
  * @property {EventID[]} missing The causes that were not delivered before this event.
@@ -179,6 +179,7 @@ export class Follower {
    * @param {Options} [options]
    */
   constructor(libp2p, options = {}) {
+    if (!libp2p) throw new TypeError('the first argument must be a libp2p node')
     const invite = options.invite === undefined ? undefined : parseInvite(options.invite)
     if (invite && libp2p.peerId.type !== 'Ed25519') throw new TypeError('an invite needs a libp2p node with an Ed25519 key')
     const link = options.link === undefined ? undefined : parseLink(options.link), given = link ?? invite
@@ -292,7 +293,8 @@ export class Follower {
     if (this.#view.owned(key) !== Boolean(owner)) {
       throw new TypeError(owner ? `${JSON.stringify(key)} is a shared key: omit owner` : `${JSON.stringify(key)} is an owned key: pass its owner, or use list`)
     }
-    return this.#view.get(key, owner)
+    const item = this.#view.get(key, owner)
+    return item && copyOf(item)
   }
 
   /**
@@ -303,7 +305,7 @@ export class Follower {
    * @returns {Item[]}
    */
   list(prefix = '') {
-    return this.#view.list(prefix)
+    return this.#view.list(prefix).map(copyOf)
   }
 
   /**
@@ -325,7 +327,7 @@ export class Follower {
       for (const [slot, change] of pending) {
         pending.delete(slot)
         present[change.type === 'set' ? 'add' : 'delete'](slot)
-        return change
+        return { ...change, item: copyOf(change.item) }
       }
       return undefined
     }, (change) => {
@@ -356,7 +358,7 @@ export class Follower {
         if ('record' in d && name !== undefined && d.record.name !== name) continue
         const id = publicID(d.id), cursor = encodeCursor(sequencer.positions)
         if (!('record' in d)) return { type: 'gap', author: id.author, from: Number(d.from), to: Number(d.to), cursor }
-        const { payload, time, causal } = d.record
+        const { time, causal } = d.record, payload = new Uint8Array(d.record.payload)
         return { type: 'event', id, name: d.record.name, payload, time, order: causal ? 'causal' : 'fifo', missing: d.missing.map(publicID), cursor }
       }
       return undefined

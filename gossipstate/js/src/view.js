@@ -26,6 +26,13 @@ const ADOPTION_TIME = 60_000
 const READER_EXPIRY_LAG = 60_000
 const lenientUTF8 = new TextDecoder()
 
+/**
+ * Returns an item that the application may change.
+ *
+ * @type {(item: Item) => Item}
+ */
+export const copyOf = (item) => Object.assign(Object.create(Item.prototype), item, { value: new Uint8Array(item.value) })
+
 /** A key and its value. */
 export class Item {
   /**
@@ -34,7 +41,7 @@ export class Item {
    */
   constructor(entry, owner) {
     this.key = entry.key
-    /** The value. It must not be modified. */
+    /** The value. */
     this.value = entry.value
     /** The media type that the writer gave, or "". */
     this.contentType = entry.contentType

@@ -72,6 +72,21 @@ test('a follower of a testnet', async (t) => {
     await eventually(() => assert.deepEqual([payloads(resumed), payloads(replayed)], [['hi', 'v2'], ['v1', 'hi', 'v2']]))
   })
 
+  await t.test('shares no bytes with the application', async () => {
+    const readers = [
+      () => state.get('other').value,
+      () => state.list('other')[0].value,
+      async () => { for await (const { item } of state.watch('other')) return item.value },
+      async () => { for await (const { payload } of state.events({ name: 'chat', replay: true })) return payload },
+    ]
+    for (const read of readers) {
+      const bytes = await read(), before = [...bytes]
+      bytes.fill(0)
+      assert.deepEqual([...await read()], before)
+    }
+    await assert.rejects(follow(undefined, options), /must be a libp2p node/)
+  })
+
   await t.test('fails while the state exceeds maxMemory', { timeout: DEADLINE }, async () => {
     const limited = { ...options, maxMemory: 200_000, timeout: Infinity }, full = { name: 'MemoryFullError' }
     const small = await follow(await startLibp2p(defer), limited), keys = ['big/1', 'big/2', 'big/3', 'big/4']

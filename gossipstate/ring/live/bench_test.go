@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -23,9 +24,14 @@ func fixedRing(n int) *Ring {
 	return &Ring{rings, "cache"}
 }
 
-func TestACachedLookupAllocatesNothing(t *testing.T) {
+func TestACachedLookupAllocatesOnlyItsLists(t *testing.T) {
 	r, key := fixedRing(12), []byte("key")
-	require.Zero(t, testing.AllocsPerRun(10, func() { r.Lookup(key, 3) }))
+	require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { r.Lookup(key, 3) }))
+	mine := r.Lookup(key, 3)
+	clear(append(mine.Owners, ""))
+	clear(mine.Owners)
+	require.NotContains(t, r.Lookup(key, 3).Owners, peer.ID(""), "the caller owns the lists")
+	require.Equal(t, r.Lookup(key, 3).Serving, mine.Serving)
 	require.Len(t, r.Lookup(key, 2).Owners, 2, "each number of replicas has its own cache")
 }
 

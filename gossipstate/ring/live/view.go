@@ -52,7 +52,7 @@ func (r *Ring) Name() string { return r.name }
 // Table returns this node's present view of the ring. replica.PeerOf converts its member IDs.
 func (r *Ring) Table() *ring.Table { return r.rings.current.Load().view(r.name).table }
 
-// Placement says which members are responsible for a key; ring.Placement describes the lists. They are shared and must not be modified.
+// Placement says which members are responsible for a key; ring.Placement describes the lists.
 type Placement struct {
 	Fingerprint ring.Fingerprint // of the table that gave the placement
 	Partition   ring.Partition
@@ -61,8 +61,8 @@ type Placement struct {
 	Writers     []peer.ID // write to these: Serving, and the members that need the key for a handoff
 }
 
-// Lookup returns the placement of key with the given number of replicas. It does not block, and allocates nothing once the partition is
-// cached. The lists are empty if the ring has no such members. Lookup panics if ring.CheckReplicas rejects replicas.
+// Lookup returns the placement of key with the given number of replicas. It does not block, and allocates only the lists once the
+// partition is cached. The lists are empty if the ring has no such members. Lookup panics if ring.CheckReplicas rejects replicas.
 func (r *Ring) Lookup(key []byte, replicas int) Placement {
 	if err := ring.CheckReplicas(replicas); err != nil {
 		panic(err)
@@ -79,7 +79,18 @@ func (r *Ring) Lookup(key []byte, replicas int) Placement {
 	if slot.Load() == nil {
 		slot.Store(v.place(p, replicas))
 	}
-	return *slot.Load()
+	return slot.Load().clone()
+}
+
+// clone copies the lists of p with one allocation.
+func (p *Placement) clone() Placement {
+	copied, all := *p, slices.Concat(p.Owners, p.Serving, p.Writers)
+	for _, list := range []*[]peer.ID{&copied.Owners, &copied.Serving, &copied.Writers} {
+		if n := len(*list); n > 0 {
+			*list, all = all[:n:n], all[n:]
+		}
+	}
+	return copied
 }
 
 func (v *view) place(p ring.Partition, replicas int) *Placement {

@@ -22,6 +22,7 @@ func Feature(rep *replica.Replica) feature.Feature {
 			room, roomErr := rep.Room(ctx)
 			recovery, err := rep.Recovery(ctx)
 			all := slices.Concat(splitProblems(splits, r.Members), memoryProblems(room, r.Members), recoveryProblems(recovery, r.Members))
+			all = append(all, mismatchProblems(recovery.Mismatching, r.Members)...)
 			r.AddProblems(all...)
 			r.Add(checksOf(all)...)
 			return cmp.Or(splitsErr, roomErr, err)
@@ -65,7 +66,7 @@ func usedShare(q replica.Quota) float64 {
 // checkNames names the checks that appear only while there is a problem, by the code of the problem.
 var checkNames = map[string]string{
 	"state-full": "memory", "state-nearly-full": "memory", "state-refused": "replication", "quota-nearly-full": "quota",
-	"recovery-blocked": "recovery", "topic-split": "topics",
+	"recovery-blocked": "recovery", "topic-split": "topics", "state-mismatch": "integrity",
 }
 
 // checksOf returns one check for each problem.
@@ -128,6 +129,19 @@ func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) feature.Pr
 			q.Topic, q.Entries, feature.FormatBytes(uint64(q.Bytes)), names)
 	}
 	return p
+}
+
+// mismatchProblems reports the owners whose state keeps failing verification.
+func mismatchProblems(owners []peer.ID, members []replica.Member) []feature.Problem {
+	if len(owners) == 0 {
+		return nil
+	}
+	names := feature.JoinLimited(owners, func(id peer.ID) string { return feature.LabelOf(id, members) })
+	return []feature.Problem{{
+		Level: "error", Code: "state-mismatch",
+		Detail: "this node lacks the keys of members whose state repeatedly arrives with entries that they have not signed: " + names,
+		Hint:   "restart those members, which then load their state from disk; if that does not help, restart this node's neighbours",
+	}}
 }
 
 // recoveryProblems reports writes of this node that its store has lost and that cannot be recovered from peers.
