@@ -96,10 +96,7 @@ func (n *Node) exchangeState(key crypto.PrivKey, self peer.ID, former string, ca
 	if err := old.Close(); err != nil {
 		return err
 	}
-	aside, err := files.SetAside()
-	if err == nil && former != "" {
-		err = files.TakeBack(former)
-	}
+	aside, err := files.SetAside(former)
 	if err != nil {
 		return moveError(err)
 	}

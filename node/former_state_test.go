@@ -3,6 +3,8 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -97,7 +99,7 @@ func TestStoreWithoutKeysYieldsToTheOneThatWasSetAside(t *testing.T) {
 	t.Parallel()
 	for _, later := range []string{"", "4"} {
 		cfg := withTea(t)
-		former, err := cfg.networkFiles().SetAside()
+		former, err := cfg.networkFiles().SetAside("")
 		require.NoError(t, err)
 		hidden := filepath.Join(t.TempDir(), "hidden")
 		require.NoError(t, os.Rename(former, hidden))
@@ -146,16 +148,46 @@ func TestInterruptedMoveLeavesTheStateWhole(t *testing.T) {
 		cfg := withTea(t)
 		pin := cfg.InDataDir("consensus.pin")
 		require.NoError(t, os.WriteFile(pin, []byte("group"), 0o600))
-		files := cfg.networkFiles()
-		files.Data = moved
-		former, err := files.SetAside()
+		former, err := cfg.networkFiles().SetAside("")
 		require.NoError(t, err)
+		for _, name := range networkData {
+			if _, missing := os.Stat(filepath.Join(former, name)); missing == nil && !slices.Contains(moved, name) {
+				require.NoError(t, os.Rename(filepath.Join(former, name), cfg.InDataDir(name)))
+			}
+		}
 		require.NoError(t, os.WriteFile(cfg.InDataDir("network-move.json"), []byte(`"`+filepath.Base(former)+`"`), 0o600))
 
 		requireTea(t, cfg, unnamed, "3")
 		require.FileExists(t, pin)
 		require.Empty(t, formerDirs(t, cfg.DataDir))
 	}
+}
+
+func TestStartRemovesFormerDirectoriesThatHoldOnlyCopies(t *testing.T) {
+	t.Parallel()
+	cfg := withTea(t)
+	identity, err := os.ReadFile(cfg.InDataDir("identity.key"))
+	require.NoError(t, err)
+	var kept []string
+	for name, files := range map[string]map[string]string{
+		"empty":         {},
+		"half copied":   {"identity.key": string(identity), admission.NameFile + "~": "te"},
+		"kept cursors":  {"identity.key": string(identity), "event-senders": "state"},
+		"kept identity": {"identity.key": "an earlier one"},
+		"kept notes":    {"notes.txt": "a user's"},
+	} {
+		dir := cfg.InDataDir("former-network-" + name)
+		require.NoError(t, os.Mkdir(dir, 0o700))
+		for file, content := range files {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o600))
+		}
+		if strings.HasPrefix(name, "kept") {
+			kept = append(kept, dir)
+		}
+	}
+	requireTea(t, cfg, unnamed, "3")
+	require.ElementsMatch(t, kept, formerDirs(t, cfg.DataDir))
+	require.FileExists(t, cfg.InDataDir(filepath.Join("former-network-kept cursors", "identity.key")))
 }
 
 func TestPrivateMemberRefusesAMereChangeOfName(t *testing.T) {

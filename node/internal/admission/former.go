@@ -3,7 +3,7 @@ package admission
 // This file moves the state of a network out of the data directory, and back.
 //
 // A network's files are together in one directory, except while movingFile names a former directory. The files in that one then
-// belong in the data directory. So FinishMove both undoes an interrupted SetAside and completes an interrupted TakeBack.
+// belong in the data directory. So FinishMove both undoes an interrupted move to a former directory, and completes one from there.
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
@@ -43,12 +44,14 @@ func (f Files) Former() (dirs []string, err error) {
 	return dirs, err
 }
 
-// SetAside moves the state to a new directory in the data directory, and returns its path.
-func (f Files) SetAside() (former string, err error) {
+// SetAside moves the state to a new directory in the data directory, and returns its path. The state in the former directory next
+// takes its place, unless that is "".
+func (f Files) SetAside(next string) (former string, err error) {
+	defer func() { err = errors.Join(err, f.FinishMove()) }()
 	if former, err = os.MkdirTemp(f.Dir, formerPrefix); err != nil {
 		return "", err
 	}
-	if err := mirror(f.Dir, former, append([]string{f.Identity}, f.Settings...)); err != nil {
+	if err := mirror(f.Dir, former, f.copied()); err != nil {
 		return "", err
 	}
 	if err := f.noteMove(former); err != nil {
@@ -57,19 +60,28 @@ func (f Files) SetAside() (former string, err error) {
 	if err := move(f.Dir, former, f.Data); err != nil {
 		return "", err
 	}
-	return former, f.noteMove("")
+	return former, f.noteMove(next) // one write ends this move and begins the next, so no start finds the node without a state
 }
 
-// TakeBack moves the state in former to the data directory, whose own state must have been set aside.
-func (f Files) TakeBack(former string) error {
-	if err := f.noteMove(former); err != nil {
+func (f Files) copied() []string { return append([]string{f.Identity}, f.Settings...) }
+
+// FinishMove brings the files of an interrupted move into the data directory, and removes the former directories that are left
+// without a state. Call it before any of the files is read.
+func (f Files) FinishMove() error {
+	if err := f.takeBack(); err != nil {
 		return err
 	}
-	return f.FinishMove()
+	dirs, _ := f.Former() // a directory that stays does no harm
+	for _, former := range dirs {
+		if !f.mayHaveData(former) {
+			f.removeCopies(former)
+		}
+	}
+	return nil
 }
 
-// FinishMove brings the files of an interrupted move into the data directory. Call it before any of them is read.
-func (f Files) FinishMove() error {
+// takeBack moves the state of the former directory that movingFile names, if any, to the data directory.
+func (f Files) takeBack() error {
 	var name string
 	if found, err := storage.LoadChanges(f.Dir, movingFile, &name); !found {
 		return nil
@@ -86,11 +98,14 @@ func (f Files) FinishMove() error {
 	if err := move(former, f.Dir, f.Data); err != nil {
 		return err
 	}
-	if err := f.noteMove(""); err != nil {
-		return err
-	}
-	f.removeCopies(former)
-	return nil
+	return f.noteMove("")
+}
+
+func (f Files) mayHaveData(former string) bool {
+	return slices.ContainsFunc(f.Data, func(name string) bool {
+		_, err := os.Lstat(filepath.Join(former, name))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 // noteMove records the former directory of a move, or with "" that the move has ended.
@@ -101,7 +116,8 @@ func (f Files) noteMove(former string) error {
 // removeCopies removes the files of former that the data directory has too, and then former itself if it is empty. What a user
 // has put there stays.
 func (f Files) removeCopies(former string) {
-	for _, name := range append([]string{f.Identity}, f.Settings...) {
+	for _, name := range f.copied() {
+		_ = os.Remove(filepath.Join(former, name+"~")) // of an interrupted atomicfile.Write
 		copied, _ := os.ReadFile(filepath.Join(former, name))
 		if original, err := os.ReadFile(filepath.Join(f.Dir, name)); err == nil && bytes.Equal(copied, original) {
 			_ = os.Remove(filepath.Join(former, name)) // a copy that stays does no harm
