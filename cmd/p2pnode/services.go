@@ -39,7 +39,7 @@ func (a *app) serviceRegisterCommand() *cobra.Command {
 	var meta, headers []string
 	var interval, timeout, ttl duration
 	c := &cobra.Command{
-		Use:   "register NAME --port N",
+		Use:   "register NAME [--port N]",
 		Short: "Offer an instance of a service on this node",
 		Long: `Offer an instance of a service on this node, until 'p2pnode service deregister'. It survives restarts. Registering the same ID
 again replaces the instance, so give each further instance on this node its own --id.
@@ -55,9 +55,6 @@ A table [[service]] in config.toml takes the same settings, keeps its check priv
   p2pnode service register worker --port 9000 --check-ttl 30s`,
 		Args: exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if !c.Flags().Changed("port") {
-				return usageError("missing --port")
-			}
 			d.Name, d.Interval, d.Timeout, d.Meta = args[0], interval.d, timeout.d, map[string]string{}
 			for _, pair := range meta {
 				key, value, _ := strings.Cut(pair, "=")
@@ -73,7 +70,7 @@ A table [[service]] in config.toml takes the same settings, keeps its check priv
 		},
 	}
 	f := c.Flags()
-	f.IntVar(&d.Port, "port", 0, "port on which the instance serves")
+	f.IntVar(&d.Port, "port", 0, "port on which the instance serves, if it has one")
 	f.Var((*nonEmpty)(&d.ID), "id", "name of the instance among those of this node (default: NAME)")
 	f.Var((*nonEmpty)(&d.Address), "address", "IP address or host name of the instance (default: this node's address)")
 	f.BoolVar(&d.DualStack, "dual-stack", false, "list the instance under this node's IPv4 and IPv6 addresses")

@@ -79,9 +79,14 @@ func instanceNode(i api.ServiceInstance) string {
 
 func instanceTags(i api.ServiceInstance) string { return cell(strings.Join(i.Tags, ","), 40) }
 
-// endpointOf returns ADDRESS:PORT. An unknown address is not left empty, which programs would read as their own machine.
+// endpointOf returns ADDRESS:PORT, or ADDRESS without a port. An unknown address is not left empty, which programs would read as
+// their own machine.
 func endpointOf(i api.ServiceInstance) string {
-	return net.JoinHostPort(plain(firstOf(i.Address, none)), strconv.Itoa(i.Port))
+	host := plain(firstOf(i.Address, none))
+	if i.Port == 0 {
+		return host
+	}
+	return net.JoinHostPort(host, strconv.Itoa(i.Port))
 }
 
 func (a *app) instanceStatus(i api.ServiceInstance) string {

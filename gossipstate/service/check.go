@@ -34,7 +34,7 @@ func (d Definition) validateCheck() error {
 		expect(d.Interval == 0 || d.probes(), "interval", d.Interval, needsProbe),
 		expect(d.Timeout == 0 || d.probes(), "timeout", d.Timeout, needsProbe),
 		period("interval", d.Interval), period("timeout", d.Timeout), period("check_ttl", d.CheckTTL),
-		count("rise", d.Rise), count("fall", d.Fall))
+		count("rise", d.Rise), count("fall", d.Fall), count("warn_after", d.WarnAfter))
 }
 
 const needsHTTP = "applies only to an HTTP check: add one, or remove this"

@@ -36,13 +36,13 @@ const (
 	maxPeriod       = 24 * time.Hour
 )
 
-// Definition describes one instance that a node offers. It is also a table [[service]] of config.toml. Only Name and Port are required.
+// Definition describes one instance that a node offers. It is also a table [[service]] of config.toml. Only Name is required.
 type Definition struct {
 	// Name is the name of the service: 1 to 63 characters of a-z, 0-9, '-' and '_', beginning and ending with a letter or digit.
 	Name string `toml:"name"`
 	// ID identifies the instance among those of its node, and has the syntax of a name. The default is Name.
 	ID string `toml:"id"`
-	// Port is from 1 to 65535.
+	// Port is from 1 to 65535, or 0 for none.
 	Port int `toml:"port"`
 	// Address is an IP address or a host name. The default is the node's address.
 	Address string `toml:"address"`
@@ -68,6 +68,9 @@ type Definition struct {
 	// Fall is the number of failures in a row that make a passing instance fail: 1 to 100, or 0 for 2. The second check
 	// follows the first failure within 1 s.
 	Fall int `toml:"fall"`
+	// WarnAfter, from 1 to 100, gives the check a Warning as a third result, as in Consul: for the HTTP status 429, and from this
+	// many failures in a row until Fall is reached. With 0, the check only passes or fails.
+	WarnAfter int `toml:"-"`
 
 	// CheckTTL is the time within which the application must renew the check: 100ms to 24h.
 	CheckTTL time.Duration `toml:"check_ttl"`
@@ -164,7 +167,7 @@ func (d Definition) Validate() error {
 	return cmp.Or(
 		CheckName("name", d.Name),
 		CheckName("id", cmp.Or(d.ID, d.Name)),
-		expect(isPort(d.Port), "port", d.Port, "must be from 1 to 65535"),
+		expect(0 <= d.Port && d.Port <= 65535, "port", d.Port, "must be from 1 to 65535, or 0 for none"),
 		expect(d.Address == "" || isHost(d.Address), "address", d.Address,
 			"must be an IP address or a host name that clients can connect to, without a port; omit it to use the node's address"),
 		expect(!d.DualStack || d.Address == "", "dual_stack", d.DualStack,
@@ -180,8 +183,6 @@ func (d Definition) Validate() error {
 		d.validateChecks(),
 	)
 }
-
-func isPort(port int) bool { return 1 <= port && port <= 65535 }
 
 func isText(all []string) bool { return fits(all, maxText) }
 

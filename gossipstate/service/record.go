@@ -5,6 +5,7 @@ package service
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -35,8 +36,9 @@ type Entry struct {
 	Configured  bool   `json:"configured,omitempty"` // it comes from the owner's configuration
 	Check       string `json:"check,omitempty"`      // http, tcp, command, ttl or several; "" for none
 	Failing     bool   `json:"failing,omitempty"`
-	Pending     bool   `json:"-"`                // the owner's present process has not finished a check yet; Failing is set too
-	Output      string `json:"output,omitempty"` // why the check began to fail
+	Pending     bool   `json:"-"`                 // the owner's present process has not finished a check yet; Failing is set too
+	Warning     bool   `json:"warning,omitempty"` // the check's result is a Warning; Failing takes precedence
+	Output      string `json:"output,omitempty"`  // why the check began to fail or to warn
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"reason,omitempty"` // for the maintenance
 
@@ -47,7 +49,7 @@ type Entry struct {
 func (e *Entry) equal(o *Entry) bool {
 	return e.Name == o.Name && e.ID == o.ID && e.Port == o.Port && e.Address == o.Address && e.DualStack == o.DualStack &&
 		slices.Equal(e.Tags, o.Tags) && maps.Equal(e.Meta, o.Meta) && e.Configured == o.Configured &&
-		e.Check == o.Check && e.Failing == o.Failing && e.Pending == o.Pending && e.Output == o.Output &&
+		e.Check == o.Check && e.Failing == o.Failing && e.Pending == o.Pending && e.Warning == o.Warning && e.Output == o.Output &&
 		e.Maintenance == o.Maintenance && e.Reason == o.Reason && maps.EqualFunc(e.Checks, o.Checks, Record.Equal)
 }
 
@@ -64,6 +66,7 @@ type Record struct {
 	TTLMS      uint32 `json:"ttl_ms,omitempty"`
 	Rise       int    `json:"rise,omitempty"`
 	Fall       int    `json:"fall,omitempty"`
+	WarnAfter  int    `json:"warn_after,omitempty"`
 	Sealed     []byte `json:"sealed,omitempty"` // the private settings of an HTTP check, which only the owner can decrypt
 }
 
@@ -71,7 +74,7 @@ type Record struct {
 func (r Record) Equal(o Record) bool {
 	return r.equal(&o.Entry) && r.Checked == o.Checked && r.Target == o.Target &&
 		r.IntervalMS == o.IntervalMS && r.TimeoutMS == o.TimeoutMS && r.TTLMS == o.TTLMS &&
-		r.Rise == o.Rise && r.Fall == o.Fall && slices.Equal(r.Sealed, o.Sealed)
+		r.Rise == o.Rise && r.Fall == o.Fall && r.WarnAfter == o.WarnAfter && slices.Equal(r.Sealed, o.Sealed)
 }
 
 // Encode returns the value for the key Prefix + r.ID.
@@ -121,7 +124,7 @@ func (r Record) Definition() Definition {
 	default:
 		return d
 	}
-	d.Rise, d.Fall = r.Rise, r.Fall
+	d.Rise, d.Fall, d.WarnAfter = r.Rise, r.Fall, r.WarnAfter
 	d.Interval, d.Timeout = time.Duration(r.IntervalMS)*time.Millisecond, time.Duration(r.TimeoutMS)*time.Millisecond
 	return d
 }
@@ -136,20 +139,29 @@ func (r Record) Redefined(d Definition, configured bool) Record {
 		return next.withChecks(r.redefinedChecks(d, configured))
 	}
 	if !configured {
-		next.Target, next.Rise, next.Fall = d.CheckHTTP+d.CheckTCP, d.Rise, d.Fall
+		next.Target, next.Rise, next.Fall, next.WarnAfter = d.CheckHTTP+d.CheckTCP, d.Rise, d.Fall, d.WarnAfter
 		next.TTLMS = uint32(d.CheckTTL.Milliseconds())
 		next.IntervalMS, next.TimeoutMS = uint32(d.Interval.Milliseconds()), uint32(d.Timeout.Milliseconds())
 	}
 	if r = r.CheckNamed(""); next.Check != "" && next.Port == r.Port && next.Address == r.Address {
-		next.Checked, next.Failing, next.Output = r.Checked, r.Failing, r.Output
+		next.Checked, next.Failing, next.Warning, next.Output = r.Checked, r.Failing, r.Warning, r.Output
 	}
 	return next
 }
 
-// WithResult returns r with the result of a check in the owner's generation g. failure is nil if the check passed.
-func (r Record) WithResult(g gossipstate.Generation, failure error) Record {
-	if r.Checked, r.Failing, r.Output = g, failure != nil, ""; r.Failing {
-		text := failure.Error()
+// Warning is the result of a check that reports a problem, but leaves its instance healthy.
+type Warning struct{ Cause error }
+
+func (w Warning) Error() string { return w.Cause.Error() }
+
+// Fails reports whether the result of a check is neither nil nor a Warning.
+func Fails(result error) bool { return result != nil && !errors.As(result, new(Warning)) }
+
+// WithResult returns r with the result of a check in the owner's generation g. result is nil if the check passed.
+func (r Record) WithResult(g gossipstate.Generation, result error) Record {
+	r.Checked, r.Failing, r.Warning, r.Output = g, Fails(result), errors.As(result, new(Warning)), ""
+	if result != nil {
+		text := result.Error()
 		r.Output = strings.ToValidUTF8(text[:min(len(text), maxNote)], "")
 	}
 	return r

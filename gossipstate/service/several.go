@@ -75,11 +75,14 @@ func (r Record) MapChecks(f func(name string, check Record) Record) Record {
 // withChecks returns r with checks and their sum.
 func (r Record) withChecks(checks map[string]Record) Record {
 	r.Check, r.Checks = severalChecks, checks
-	r.Checked, r.Failing, r.Pending, r.Output = math.MaxUint64, false, false, ""
+	r.Checked, r.Failing, r.Pending, r.Warning, r.Output = math.MaxUint64, false, false, false, ""
 	for _, name := range slices.Sorted(maps.Keys(checks)) {
 		c := checks[name]
+		if c.Failing && !r.Failing {
+			r.Output = "" // the cause of a failure replaces that of a warning
+		}
 		r.Checked, r.Output = min(r.Checked, c.Checked), cmp.Or(r.Output, c.Output)
-		r.Failing, r.Pending = r.Failing || c.Failing, r.Pending || c.Pending
+		r.Failing, r.Pending, r.Warning = r.Failing || c.Failing, r.Pending || c.Pending, r.Warning || c.Warning
 	}
 	return r
 }

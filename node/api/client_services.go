@@ -44,7 +44,7 @@ type ServiceInstances struct {
 // ServiceRegistration is the body of PUT /v1/node/services/{id}.
 type ServiceRegistration struct {
 	Name      string            `json:"name,omitempty" doc:"default: the id"`
-	Port      int               `json:"port"`
+	Port      int               `json:"port" required:"false" doc:"default: 0, for none"`
 	Address   string            `json:"address,omitempty" doc:"an IP address or host name; default: the node's address"`
 	DualStack bool              `json:"dual_stack,omitempty" doc:"list it under the node's IPv4 and IPv6 addresses"`
 	Tags      []string          `json:"tags,omitempty"`

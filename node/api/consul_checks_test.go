@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -55,6 +56,23 @@ func TestConsulInstancePassesOnlyWithAllItsChecks(t *testing.T) {
 		passing, someInstance,
 		"PUT agent/check/fail/service:web", "200", passing, noInstance,
 		"PUT agent/check/deregister/service:web", "200", passing, someInstance)
+}
+
+func TestConsulCheckThatAnswers429Warns(t *testing.T) {
+	t.Parallel()
+	busy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTooManyRequests) }))
+	defer busy.Close()
+	c := serveConsul(t, "127.0.0.1:0")
+	c.expect(t, "", registerAt+`"Name": "web", "Checks": [{"TTL": "1h", "Status": "passing"}, {"HTTP": "`+busy.URL+`", "Timeout": "1m"}]}`, "200")
+	require.Eventually(t, func() bool {
+		got, _ := c.do("GET health/state/warning")
+		return strings.Contains(got, "HTTP 429")
+	}, time.Minute, 10*time.Millisecond)
+	c.expect(t, "",
+		"GET health/state/critical", noInstance, "GET health/service/web?passing", noInstance,
+		"GET agent/health/service/name/web", `429 .*"AggregatedStatus":"warning"`,
+		"GET agent/checks", `200 .*"Status":"passing","Notes":"","Output":""`,
+		"PUT agent/check/fail/service:web:1", "200", "GET agent/health/service/name/web", "503")
 }
 
 func TestConsulKeepsNamesAndRoutingFields(t *testing.T) {

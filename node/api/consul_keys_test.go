@@ -124,9 +124,11 @@ func TestConsulRegistration(t *testing.T) {
 		`PUT agent/service/register {"Name": "a", "Port": 1, "Check": {"CheckID": "beat", "TTL": "1h", "Status": "passing"}}`, "200$",
 		"GET agent/checks", `200 {"beat":.*"Status":"passing"`,
 		`PUT agent/check/update/beat {"Status": "warning"}`, "200$",
-		"GET agent/checks", `200 {"beat":.*"Status":"critical"`,
+		"GET agent/checks", `200 {"beat":.*"Status":"warning"`,
 		`PUT agent/service/register {"Name": "b", "Port": 1, "Check": {"CheckID": "beat", "TTL": "1h"}}`, "400 .*another instance",
-		`PUT agent/service/register {"Name": "b"}`, "400 .*port",
+		`PUT agent/service/register {"Name": "b", "Port": -1}`, "400 .*port",
+		`PUT agent/service/register {"Name": "cron"}`, "200$",
+		"GET catalog/service/cron", `200 .*"ServicePort":0,`,
 		`PUT agent/service/register {"Name": "`+strings.Repeat("b", 70000), "400 .*64 KiB")
 }
 

@@ -27,7 +27,7 @@ const (
 type check struct {
 	service.Definition
 	stop     context.CancelFunc
-	result   atomic.Pointer[error] // of the run at which the check began to pass or fail; nil if there is none
+	result   atomic.Pointer[error] // of the run at which the check began to pass, warn or fail; nil if there is none
 	ran      chan struct{}         // closed after the first probe
 	renewals chan renewal
 	reported bool // result is this check's own; belongs to its goroutine
@@ -66,6 +66,8 @@ func (r *registry) startCheck(ctx context.Context, d service.Definition, was ser
 		var failure error
 		if was.Failing {
 			failure = errors.New(was.Output)
+		} else if was.Warning {
+			failure = service.Warning{Cause: errors.New(was.Output)}
 		}
 		c.result.Store(&failure)
 	}
@@ -91,14 +93,16 @@ func (c *check) runProbes(ctx context.Context, s *Services) {
 		if ctx.Err() != nil {
 			return
 		}
-		if failure == nil {
-			passes, failures = passes+1, 0
-		} else {
+		if service.Fails(failure) {
 			passes, failures = 0, failures+1
+		} else {
+			passes, failures = passes+1, 0
 		}
-		confirmed := passes == cmp.Or(c.Rise, defaultRise) || failures == cmp.Or(c.Fall, defaultFall)
-		if confirmed || c.result.Load() == nil {
+		switch last := c.result.Load(); {
+		case last == nil, passes >= cmp.Or(c.Rise, defaultRise), failures >= cmp.Or(c.Fall, defaultFall):
 			c.report(s, failure)
+		case c.WarnAfter > 0 && failures >= c.WarnAfter && !service.Fails(*last):
+			c.report(s, service.Warning{Cause: failure})
 		}
 		pause := c.Interval
 		if first {
@@ -135,16 +139,19 @@ func (c *check) awaitRenewals(ctx context.Context, s *Services) {
 // report publishes a result if it changes the status, or is this check's first.
 func (c *check) report(s *Services, failure error) {
 	last := c.result.Load()
-	if c.reported && (*last == nil) == (failure == nil) {
+	if c.reported && (*last == nil) == (failure == nil) && service.Fails(*last) == service.Fails(failure) {
 		return
 	}
 	c.reported = true
 	c.result.Store(&failure)
 	s.registry.markDirty(c.ID)
 	s.registry.wake.raise()
-	if failure != nil {
+	switch {
+	case service.Fails(failure):
 		s.cfg.Logger.Warn("a service's check is failing", "instance", c.ID, "error", failure)
-	} else if last != nil && *last != nil {
+	case failure != nil:
+		s.cfg.Logger.Info("a service's check warns", "instance", c.ID, "error", failure)
+	case last != nil && *last != nil:
 		s.cfg.Logger.Info("a service's check is passing", "instance", c.ID)
 	}
 }

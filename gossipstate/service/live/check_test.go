@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,6 +46,27 @@ func TestCheckFollowsRiseAndFallAndRetriesAFirstFailureEarly(t *testing.T) {
 			require.Equal(t, c.listed, listed)
 		})
 	}
+}
+
+func TestCheckThatWarnsLeavesItsInstanceHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, results := db, make(chan error)
+		d.Interval, d.WarnAfter, d.Fall = 10*time.Second, 2, 3
+		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{
+			AwaitSync: alone, Configured: []service.Definition{d},
+			RunCommand: func(context.Context, service.Definition) error { return <-results },
+		})
+		defer close(results)
+		var listed string
+		for _, result := range "+!+---!" { // ! is a warning
+			results <- map[rune]error{'-': errors.New("down"), '!': service.Warning{Cause: errors.New("busy")}}[result]
+			time.Sleep(100 * time.Millisecond)
+			e, err := a.Own(t.Context(), "db")
+			require.NoError(t, err)
+			listed += map[string]string{"db:healthy false": "+", "db:healthy true": "!", "db:failing false": "-"}[fmt.Sprint(statuses(a), " ", e.Warning)]
+		}
+		require.Equal(t, "+!++!-!", listed)
+	})
 }
 
 func TestTTLCheckFollowsItsRenewals(t *testing.T) {

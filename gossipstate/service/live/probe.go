@@ -99,10 +99,14 @@ func probeHTTP(ctx context.Context, d *service.Definition) error {
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxResponse) // spares the server a reset connection
-	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("HTTP %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	if resp.StatusCode/100 == 2 {
+		return nil
 	}
-	return nil
+	err = fmt.Errorf("HTTP %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	if resp.StatusCode == http.StatusTooManyRequests && d.WarnAfter > 0 {
+		return service.Warning{Cause: err}
+	}
+	return err
 }
 
 // loadCAs returns nil for the path "". It is called for each check, so a renewed file needs no reload.

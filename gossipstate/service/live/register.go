@@ -100,8 +100,8 @@ func checkRegistered(d service.Definition) error {
 	return nil
 }
 
-// Renew reports to the TTL check of an instance, and restarts its time. failure is nil if the instance is healthy; all
-// members see its text. Only a change of the status is written. Errors: ErrNotRegistered, ErrNoTTL, replica.ErrStopped
+// Renew reports to the TTL check of an instance, and restarts its time. failure is nil, or a service.Warning, if the instance is
+// healthy; all members see its text. Only a change of the status is written. Errors: ErrNotRegistered, ErrNoTTL, replica.ErrStopped
 // and that of ctx.
 func (s *Services) Renew(ctx context.Context, id string, failure error) error {
 	return s.RenewCheck(ctx, id, "", failure)

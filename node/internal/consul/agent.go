@@ -80,24 +80,23 @@ type agentHealth struct {
 	Checks           []check
 }
 
-// agentHealth has status 503 if one of this node's instances of the service is unhealthy, which load balancers use as a check.
+// agentHealth has status 503 if one of this node's instances of the service is critical, and otherwise 429 if one warns. Load
+// balancers use that as a check.
 func (v view) agentHealth() any {
 	all := []agentHealth{}
 	for _, in := range v.catalog.Service(v.service).Instances {
 		if !in.Node.Self {
 			continue
 		}
-		h := agentHealth{critical, instanceOf(in), v.checksOf(in)}
-		if in.Healthy() {
-			h.AggregatedStatus = passing
-		}
-		all = append(all, h)
+		all = append(all, agentHealth{stateOf(in), instanceOf(in), v.checksOf(in)})
 	}
 	switch {
 	case len(all) == 0:
 		return withStatus{http.StatusNotFound, all}
 	case slices.ContainsFunc(all, func(h agentHealth) bool { return h.AggregatedStatus == critical }):
 		return withStatus{http.StatusServiceUnavailable, all}
+	case slices.ContainsFunc(all, func(h agentHealth) bool { return h.AggregatedStatus == warning }):
+		return withStatus{http.StatusTooManyRequests, all}
 	}
 	return all
 }

@@ -172,6 +172,18 @@ func (h *Handler) report(r *http.Request, checkID, state, output string) error {
 
 func isState(state string) bool { return state == passing || state == warning || state == critical }
 
+// resultOf returns the result of a TTL check whose application reports state.
+func resultOf(state, output string) error {
+	cause := errors.New(cmp.Or(output, "the application reports the state "+state))
+	switch state {
+	case passing:
+		return nil
+	case warning:
+		return service.Warning{Cause: cause}
+	}
+	return cause
+}
+
 func (h *Handler) renew(r *http.Request, ref checkRef, state, output string) error {
 	if err := h.permitInstance(r, ref.instance); err != nil {
 		return err
@@ -179,11 +191,7 @@ func (h *Handler) renew(r *http.Request, ref checkRef, state, output string) err
 	if e, _ := h.cfg.Registry.Own(r.Context(), ref.instance); e.Checks[ref.name].Meta[metaRefused] != "" {
 		return fmt.Errorf("%w: %s", live.ErrNoTTL, e.Checks[ref.name].Meta[metaRefused])
 	}
-	var failure error
-	if state != passing {
-		failure = errors.New(cmp.Or(output, "the application reports the state "+state))
-	}
-	err := h.cfg.Registry.RenewCheck(r.Context(), ref.instance, ref.name, failure)
+	err := h.cfg.Registry.RenewCheck(r.Context(), ref.instance, ref.name, resultOf(state, output))
 	if err == nil && state != critical {
 		h.critical.reset(ref)
 	}

@@ -10,8 +10,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-// The states of a check. No check is ever in state warning.
+// The states of a check.
 const anyState, passing, warning, critical = "any", "passing", "warning", "critical"
+
+// stateOf returns the worst state among the checks of an instance and its node.
+func stateOf(in *service.Instance) string {
+	switch {
+	case !in.Healthy():
+		return critical
+	case in.Warning:
+		return warning
+	}
+	return passing
+}
 
 // livenessID is the ID of the check that reports whether a node is up.
 const livenessID = "serfHealth"
@@ -136,7 +147,7 @@ func (v view) checksOf(in *service.Instance) (all []check) {
 		ServiceID: idOf(&in.Entry), ServiceName: name, ServiceTags: listOf(in.Tags),
 		indexes: indexes{in.Index, in.Index},
 	}
-	if !slices.ContainsFunc(checks, func(c namedCheck) bool { return c.Failing }) {
+	if in.Failing && !slices.ContainsFunc(checks, func(c namedCheck) bool { return c.Failing }) {
 		checks[0].Failing, checks[0].Output = in.Failing, in.Output // the instance may lack an address
 	}
 	for _, own := range checks {
@@ -146,6 +157,8 @@ func (v view) checksOf(in *service.Instance) (all []check) {
 		}
 		if own.Failing {
 			c.Status, c.Output = critical, cmp.Or(own.Meta[metaRefused], own.Output)
+		} else if own.Warning {
+			c.Status = warning
 		}
 		all = append(all, c)
 	}

@@ -165,9 +165,11 @@ type checkSpec struct {
 	status               string // in which a TTL check begins
 }
 
+// neverWarn is a Definition.WarnAfter with which a check is critical before its failures make it warn.
+const neverWarn = 100
+
 func parseCheck(check object) (r checkSpec, err error) {
 	var method string
-	var beforeWarning int
 	var script any
 	var headers map[string][]string
 	var deregisterAfter duration
@@ -178,7 +180,7 @@ func parseCheck(check object) (r checkSpec, err error) {
 		"method": &method, "header": &headers, "tlsservername": &r.CheckServerName, "tlsskipverify": &r.CheckSkipVerify,
 		"checkid": &r.id, "id": &r.id, "status": &r.status, "deregistercriticalserviceafter": &deregisterAfter,
 		"args": &script, "scriptargs": &script, "script": &script, "shell": &script, "dockercontainerid": &script,
-		"name": &r.title, "serviceid": &r.serviceID, "failuresbeforewarning": &beforeWarning,
+		"name": &r.title, "serviceid": &r.serviceID, "failuresbeforewarning": &r.WarnAfter,
 		"notes": nil, "outputmaxsize": nil, "token": nil,
 	})
 	switch {
@@ -193,7 +195,7 @@ func parseCheck(check object) (r checkSpec, err error) {
 		return r, fmt.Errorf("the check's method %.20q is not supported; use GET", method)
 	}
 	r.Meta = map[string]string{}
-	r.Fall = cmp.Or(beforeWarning, r.Fall) // in Consul too, an instance stops passing with the warning
+	r.Fall, r.WarnAfter = max(r.Fall, r.WarnAfter), cmp.Or(r.WarnAfter, r.Fall, neverWarn)
 	if deregisterAfter > 0 {
 		r.Meta[metaDeregisterAfter] = time.Duration(deregisterAfter).String()
 	}
@@ -225,7 +227,7 @@ func (r *checkSpec) dropUnusedSettings() {
 		r.CheckHeaders, r.CheckServerName, r.CheckSkipVerify = nil, "", false
 	}
 	if r.CheckTTL != 0 {
-		r.Interval, r.Timeout, r.Rise, r.Fall = 0, 0, 0, 0
+		r.Interval, r.Timeout, r.Rise, r.Fall, r.WarnAfter = 0, 0, 0, 0, 0
 	} else {
 		r.status = ""
 	}

@@ -67,4 +67,9 @@ func stored[T validator](e *service.Entry, key string, otherwise T) T {
 func weightsOf(e *service.Entry) weights { return stored(e, metaWeights, weights{1, 1}) }
 
 // Weight returns the weight that a healthy instance has in SRV records.
-func Weight(e *service.Entry) uint16 { return uint16(weightsOf(e).Passing) }
+func Weight(e *service.Entry) uint16 {
+	if e.Warning {
+		return uint16(weightsOf(e).Warning)
+	}
+	return uint16(weightsOf(e).Passing)
+}

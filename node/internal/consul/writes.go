@@ -122,8 +122,8 @@ func (h *Handler) register(r *http.Request, q query) error {
 		return reg.withAddedChecks(old), nil
 	})
 	for name, c := range reg.checks {
-		if err == nil && c.status == passing {
-			err = h.cfg.Registry.RenewCheck(r.Context(), reg.ID, name, nil)
+		if err == nil && (c.status == passing || c.status == warning) {
+			err = h.cfg.Registry.RenewCheck(r.Context(), reg.ID, name, resultOf(c.status, ""))
 		}
 	}
 	return err

@@ -39,8 +39,14 @@ func TestRegistrationAcceptsAnySpelling(t *testing.T) {
 		Name: "pg", ID: r.ID, Port: 5441, Tags: []string{"primary"},
 		Meta:      map[string]string{metaName: "PG", metaID: "pg/p1", metaDeregisterAfter: "2m30s"},
 		CheckHTTP: "https://127.0.0.1:8011/master", Interval: 5 * time.Second, Timeout: 2 * time.Second,
-		CheckHeaders: map[string]string{"Accept": "a, b"}, CheckSkipVerify: true,
+		CheckHeaders: map[string]string{"Accept": "a, b"}, CheckSkipVerify: true, WarnAfter: neverWarn,
 	}, r.Definition)
+}
+
+func TestFailuresBeforeWarningDoNotMakeACheckCritical(t *testing.T) {
+	r, err := parse(t, `{"Name": "web", "Check": {"TCP": "127.0.0.1:1", "FailuresBeforeWarning": 1, "FailuresBeforeCritical": 5}}`)
+	require.NoError(t, err)
+	require.Equal(t, []int{1, 5}, []int{r.WarnAfter, r.Fall})
 }
 
 func TestRegistrationRefusesWhatItWouldNotHonour(t *testing.T) {
@@ -116,7 +122,8 @@ func (r *registry) RenewCheck(_ context.Context, id, name string, failure error)
 		old := service.Record{Entry: r.entries[id]}
 		r.entries[id] = old.MapChecks(func(n string, c service.Record) service.Record {
 			if n == name {
-				c.Failing, c.Pending = failure != nil, false
+				c = c.WithResult(1, failure)
+				c.Pending = false
 			}
 			return c
 		}).Entry
@@ -158,7 +165,8 @@ func TestInstanceThatStaysCriticalIsDeregistered(t *testing.T) {
 		send("check/update/service:recovers", `{"status": "critical"}`)
 		send("check/warn/service:warns", "")
 		remainAfter(20*time.Second, "slow recovers warns healthy kept")
-		remainAfter(time.Minute, "healthy kept")
+		remainAfter(time.Minute, "warns healthy kept") // the checks of this registry do not expire
+		send("service/deregister/warns", "")
 
 		for _, id := range []string{"a", "b"} { // only the check that has the setting counts
 			send("service/register", `{"Name": "`+id+`",
@@ -179,4 +187,11 @@ func TestInvalidMetadataOfAMemberIsIgnored(t *testing.T) {
 	require.Equal(t, "web", got.Service)
 	require.Equal(t, weights{1, 1}, got.Weights)
 	require.Empty(t, got.TaggedAddresses)
+}
+
+func TestInstanceThatWarnsHasItsOwnWeight(t *testing.T) {
+	e := service.Entry{Meta: map[string]string{metaWeights: `{"Passing":10,"Warning":1}`}}
+	require.EqualValues(t, 10, Weight(&e))
+	e.Warning = true
+	require.EqualValues(t, 1, Weight(&e))
 }
