@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -31,8 +32,8 @@ var (
 	errInvalidBody     = errors.New("the body has faults") // ends a check early
 )
 
-// checkBodies makes the operations that are registered later validate their JSON bodies with a bodyCheck.
-func checkBodies(api huma.API) {
+// checkBodies makes the operations that are registered later admit their JSON bodies, and validate them with a bodyCheck.
+func (s *Server) checkBodies(api huma.API) {
 	doc := api.OpenAPI()
 	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
 		if op.RequestBody == nil || op.RequestBody.Content["application/json"] == nil {
@@ -41,7 +42,17 @@ func checkBodies(api huma.API) {
 		op.SkipValidateBody = true
 		op.Middlewares = append(op.Middlewares, func(hc huma.Context, next func(huma.Context)) {
 			r, w := humago.Unwrap(hc)
-			if refusal := checkBody(api, op, r); refusal != nil {
+			limit := min(op.MaxBodyBytes, s.bodies.limit)
+			if r.ContentLength > limit {
+				answerEarly(w, r, func(w http.ResponseWriter) { writeProblem(w, r, bodyTooLarge(op, limit)) })
+				return
+			}
+			body := &admittedBody{memory: s.bodies, request: r, control: http.NewResponseController(w), most: limit}
+			if r.ContentLength > 0 {
+				body.most = r.ContentLength
+			}
+			defer body.release()
+			if refusal := checkBody(api, op, r, body, limit); refusal != nil {
 				writeProblem(w, r, refusal)
 				return
 			}
@@ -50,10 +61,19 @@ func checkBodies(api huma.API) {
 	})
 }
 
-// checkBody reads the body of r. If it is valid or empty, it can afterwards be read again.
-func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
+// bodyTooLarge returns the error for a body of more than limit bytes.
+func bodyTooLarge(op *huma.Operation, limit int64) *Error {
+	if limit == op.MaxBodyBytes {
+		return fromHuma(&huma.ErrorModel{Status: http.StatusRequestEntityTooLarge}, op)
+	}
+	return problem(node.CodeValueTooLarge, fmt.Sprintf("the body is larger than the %d MiB that this node's memory allows", limit>>20),
+		"nothing was written; split it into several requests, or raise state.max_memory")
+}
+
+// checkBody reads up to limit bytes of the body of r from in. If it is valid or empty, r.Body can afterwards be read again.
+func checkBody(api huma.API, op *huma.Operation, r *http.Request, in io.Reader, limit int64) *Error {
 	var body bytes.Buffer
-	limited := &io.LimitedReader{R: r.Body, N: op.MaxBodyBytes + 1}
+	limited := &io.LimitedReader{R: in, N: limit + 1}
 	c := bodyCheck{
 		in:      newTokenReader(io.TeeReader(limited, &body)),
 		schemas: api.OpenAPI().Components.Schemas,
@@ -68,7 +88,7 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
 	}
 	switch {
 	case limited.N == 0:
-		return refuse(http.StatusRequestEntityTooLarge)
+		return bodyTooLarge(op, limit)
 	case body.Len() == 0: // huma knows whether the operation needs a body
 	case mediaErr != nil:
 		return refuse(http.StatusUnsupportedMediaType, &huma.ErrorDetail{Location: "body", Message: mediaErr.Error()})
@@ -79,7 +99,7 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
 	case err != nil:
 		return refuse(http.StatusBadRequest, &huma.ErrorDetail{Location: "body", Message: broken(err).Error()})
 	}
-	r.Body = io.NopCloser(&body)
+	r.Body = io.NopCloser(&net.Buffers{body.Bytes()}) // it lets go of the bytes once they have been read
 	return nil
 }
 

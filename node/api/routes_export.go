@@ -119,7 +119,11 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 		ctx, cancel := context.WithCancel(hc.Context())
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
-		report, err := s.readImport(ctx, r.Body, in)
+		var report *ImportReport
+		err := s.bodies.alone(ctx, func() (err error) {
+			report, err = s.readImport(ctx, r.Body, in)
+			return err
+		})
 		answerEarly(w, r, func(w http.ResponseWriter) {
 			if err != nil {
 				writeProblem(w, r, s.fail(err, ""))

@@ -21,7 +21,7 @@ type output[T any] struct{ Body T }
 
 // register declares every operation.
 func (s *Server) register(api huma.API) {
-	checkBodies(api)
+	s.checkBodies(api)
 	s.registerHealth(api)
 	s.registerNode(api)
 	s.registerProcess(api)

@@ -80,10 +80,12 @@ func (s *Server) restore(_ context.Context, o *RestoreOptions) (*huma.StreamResp
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
 		rs := &restorer{server: s, options: o, jobs: map[string][]worker.Change{}}
-		err := rs.read(ctx, r.Body)
-		if err == nil {
-			err = rs.apply(ctx)
-		}
+		err := s.bodies.alone(ctx, func() error {
+			if err := rs.read(ctx, r.Body); err != nil {
+				return err
+			}
+			return rs.apply(ctx)
+		})
 		answerEarly(w, r, func(w http.ResponseWriter) {
 			if err != nil {
 				writeProblem(w, r, s.failRestore(err))

@@ -161,6 +161,7 @@ type Server struct {
 	probes    http.Handler
 	metrics   *metrics
 	strangers connlimit.Set // TCP connections that have not sent a valid token yet
+	bodies    bodyMemory
 	submitted submissions
 	encoded   eventcache.Cache
 	netcheck  atomic.Pointer[node.Netcheck] // result of the last netcheck, or nil
@@ -205,6 +206,7 @@ func New(n Node, cfg Config) (*Server, error) {
 		strangers: connlimit.Set{Limit: maxStrangers},
 		closing:   make(chan struct{}),
 	}
+	s.bodies = s.newBodyMemory()
 	if err := s.readFiles(); err != nil {
 		return nil, err
 	}
@@ -367,6 +369,7 @@ func (s *Server) server(requests context.Context, handler http.Handler) *http.Se
 		ErrorLog:          slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 		BaseContext:       func(net.Listener) context.Context { return requests },
 		ConnContext:       connContext,
+		HTTP2:             http2Windows(),
 	}
 }
 
