@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -20,8 +23,8 @@ func (a *app) stateDelCommand() *cobra.Command {
 value, it stays for at most state.tombstone_ttl, and goes earlier when more than 1,024 newer ones exist.
 
 With --prefix, delete all shared keys, and this node's own ~/ keys, that begin with PREFIX. As in export and apply, a / is
-added unless PREFIX ends in one of / . : _ -, so app spares app-eu/. This is one atomic write, and it covers the keys that
-this node knows at that moment. It is not an error if there are none.`,
+added unless PREFIX ends in one of / . : _ -, so app spares app-eu/. It covers the keys that this node knows at that moment, and
+it is not an error if there are none. They go in one atomic write, or in several if they are more than 100,000 or exceed the quota.`,
 		Example: `  p2pnode state del app/color
   p2pnode state del --prefix app/ --dry-run
   p2pnode state del --prefix app/ --wait all`,
@@ -74,28 +77,74 @@ this node knows at that moment. It is not an error if there are none.`,
 }
 
 func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOptions, dryRun bool) error {
-	return a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
-		d, err := node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout})
-		a.warnOf(d.Warning)
-		if err == nil && len(d.Keys) == 0 && !a.quiet && !a.json {
-			a.note("no key begins with %q", prefix)
-		}
-		switch {
-		case err != nil:
+	d, err := deleteInSteps(ctx, func(after string, limit int) (d api.DeletedKeys, err error) {
+		err = a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) (err error) {
+			d, err = node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{
+				After: after, Limit: limit, DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout,
+			})
 			return err
-		case a.json:
-			return a.writeJSON(d)
-		case dryRun:
-			for _, key := range d.Keys {
-				a.printf("%s\n", plain(key))
-			}
-			a.note("%s would be deleted", count(len(d.Keys), "key"))
-		case a.quiet:
-		case d.Wait != nil:
-			a.printf("%s deleted  %s\n", count(len(d.Keys), "key"), reach(api.Written{Wait: d.Wait}))
-		default:
-			a.printf("%s deleted\n", count(len(d.Keys), "key"))
-		}
-		return nil
+		})
+		return d, err
 	})
+	a.warnOf(d.Warning)
+	if err == nil && len(d.Keys) == 0 && !a.quiet && !a.json {
+		a.note("no key begins with %q", prefix)
+	}
+	switch {
+	case err != nil && len(d.Keys) > 0 && !dryRun:
+		a.note("%s deleted before this error; repeat the command for the rest", count(len(d.Keys), "key"))
+		return err
+	case err != nil:
+		return err
+	case a.json:
+		return a.writeJSON(d)
+	case dryRun:
+		for _, key := range d.Keys {
+			a.printf("%s\n", plain(key))
+		}
+		a.note("%s would be deleted", count(len(d.Keys), "key"))
+	case a.quiet:
+	case d.Wait != nil:
+		a.printf("%s deleted  %s\n", count(len(d.Keys), "key"), reach(api.Written{Wait: d.Wait}))
+	default:
+		a.printf("%s deleted\n", count(len(d.Keys), "key"))
+	}
+	return nil
+}
+
+// Both are guesses.
+const (
+	// deleteStep is the number of keys in each write of a deletion that does not fit into one.
+	deleteStep = 10_000
+	// quotaWait is how long such a deletion waits for the quota that its earlier tombstones take. They can go once the writers of the
+	// keys have withdrawn their values.
+	quotaWait = time.Minute
+)
+
+// deleteInSteps deletes all keys in one write, or else in several. After an error, the result lists the keys of the earlier writes.
+func deleteInSteps(ctx context.Context, remove func(after string, limit int) (api.DeletedKeys, error)) (api.DeletedKeys, error) {
+	all, err := remove("", 0)
+	if answerWithCode(err, node.CodeQuotaExceeded) == nil {
+		return all, err
+	}
+	all.Keys = []string{}
+	var progressed time.Time
+	for after := ""; ; {
+		step, err := remove(after, deleteStep)
+		if answerWithCode(err, node.CodeQuotaExceeded) != nil && time.Since(progressed) < quotaWait {
+			select {
+			case <-time.After(time.Second):
+				continue
+			case <-ctx.Done():
+			}
+		}
+		if err != nil {
+			return all, err
+		}
+		all.Keys, all.DryRun, all.Wait, all.Warning = append(all.Keys, step.Keys...), step.DryRun, cmp.Or(step.Wait, all.Wait), step.Warning
+		if len(step.Keys) < deleteStep {
+			return all, nil
+		}
+		after, progressed = step.Keys[len(step.Keys)-1], time.Now()
+	}
 }

@@ -31,6 +31,9 @@ type Txn struct {
 	Delete []string
 	// Prune, if not empty, also deletes the keys with this prefix that are not in Set: shared keys, and this node's own under "~/".
 	Prune string
+	// PruneAfter and PruneLimit restrict Prune to the keys after that one, and to the first so many of them. 0 is no limit.
+	PruneAfter string
+	PruneLimit int
 	// DryRun makes all checks and returns the result, but writes nothing.
 	DryRun bool
 }
@@ -162,8 +165,12 @@ func (s *TxnSet) matches(e *gossipstate.Entry) bool {
 func (x *transaction) deletions(tt *topicState) (mutations []gossipstate.Mutation, err error) {
 	keys := slices.DeleteFunc(slices.Clone(x.Delete), func(key string) bool { return !tt.Read(key, tt.Self).Live() })
 	if x.Prune != "" {
-		for rec := range tt.State.Scan(x.Prune, "") {
-			if x.named[rec.Entry.Key] || !tt.prunable(rec) {
+		named := len(keys)
+		for rec := range tt.State.Scan(x.Prune, x.PruneAfter) {
+			if x.PruneLimit > 0 && len(keys)-named == x.PruneLimit {
+				break
+			}
+			if rec.Entry.Key == x.PruneAfter || x.named[rec.Entry.Key] || !tt.prunable(rec) {
 				continue
 			}
 			if keys = append(keys, rec.Entry.Key); len(x.If)+len(x.Set)+len(keys) > MaxTxnKeys {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strconv"
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -14,7 +15,10 @@ import (
 // DeletePrefix deletes, in one atomic write, the shared keys and the node's own ~/ keys that begin with prefix, which must not be
 // empty. It is not an error if there are none.
 func (c *Client) DeletePrefix(ctx context.Context, prefix string, o DeletePrefixOptions) (DeletedKeys, error) {
-	query := c.params("prefix", prefix, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	query := c.params("prefix", prefix, "after", o.After, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	if o.Limit > 0 {
+		query.Set("limit", strconv.Itoa(o.Limit))
+	}
 	if o.DryRun {
 		query.Set("dry_run", "true")
 	}

@@ -22,6 +22,8 @@ type DeletedKeys struct {
 type deletePrefixInput struct {
 	TopicParam
 	Prefix      string `query:"prefix" required:"true" minLength:"1" maxLength:"256" doc:"delete the shared keys, and this node's own ~/ keys, that begin with this text"`
+	After       string `query:"after" maxLength:"256" doc:"delete only the keys that sort after this one"`
+	Limit       int    `query:"limit" minimum:"0" maximum:"100000" doc:"delete only the first so many keys; default: all, or none if they do not fit into one write"`
 	DryRun      bool   `query:"dry_run" doc:"only list the keys"`
 	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the deletion: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the keys stay deleted"`
@@ -32,11 +34,11 @@ func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*outp
 	if err != nil {
 		return nil, err
 	}
-	txn := replica.Txn{Prune: in.Prefix, DryRun: in.DryRun}
+	txn := replica.Txn{Prune: in.Prefix, PruneAfter: in.After, PruneLimit: in.Limit, DryRun: in.DryRun}
 	t, r, err := s.transact(ctx, in.Topic, txn)
 	if e, ok := errors.AsType[*Error](err); ok && (e.Code == node.CodeQuotaExceeded || e.Code == node.CodeValueTooLarge) {
 		return nil, problem(node.CodeQuotaExceeded, "too many keys to delete at once: "+e.Detail+"; nothing was deleted",
-			"use a longer prefix, or delete the keys on the nodes that wrote them")
+			"delete fewer at a time, or delete the keys on the nodes that wrote them")
 	}
 	if err != nil {
 		return nil, err
@@ -46,6 +48,9 @@ func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*outp
 		out.Warning = s.writeWarning(ctx, in.Topic)
 	}
 	if wait != nil && len(r.Deleted) > 0 {
+		if in.Limit > 0 { // the later keys are meant to stay
+			txn = replica.Txn{Delete: r.Deleted}
+		}
 		var unseen *Error
 		if out.Wait, unseen = wait.awaitEffect(ctx, t, r.Version, txn, "the keys were deleted"); unseen != nil {
 			return nil, unseen
@@ -56,6 +61,8 @@ func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*outp
 
 // DeletePrefixOptions are the options of DeletePrefix. The zero value deletes the keys and does not wait.
 type DeletePrefixOptions struct {
+	After       string        // only the keys that sort after this one
+	Limit       int           // only the first so many keys; 0 is all
 	DryRun      bool          // only list the keys
 	Wait        string        // as in WriteOptions
 	WaitTimeout time.Duration // as in WriteOptions

@@ -49,6 +49,19 @@ func TestDeletePrefixIsOneWriteAndSkipsReservedKeys(t *testing.T) {
 	require.Equal(t, node.CodeReservedKey, codeOf(t, err))
 }
 
+func TestDeletePrefixInSteps(t *testing.T) {
+	t.Parallel()
+	_, client, _ := realNode(t)
+	_, err := client.Transact(t.Context(), Txn{Set: []TxnSet{{Key: "w/a"}, {Key: "w/b"}, {Key: "w/c"}, {Key: "w/d"}}}, TxnOptions{})
+	require.NoError(t, err)
+	deleted, err := client.DeletePrefix(t.Context(), "w/", DeletePrefixOptions{After: "w/a", Limit: 2, Wait: "all"})
+	require.NoError(t, err)
+	require.Equal(t, []string{"w/b", "w/c"}, deleted.Keys)
+	left, err := client.DeletePrefix(t.Context(), "w/", DeletePrefixOptions{DryRun: true})
+	require.NoError(t, err)
+	require.Equal(t, []string{"w/a", "w/d"}, left.Keys)
+}
+
 func TestRawValue(t *testing.T) {
 	t.Parallel()
 	n, client, _ := realNode(t)
