@@ -225,5 +225,8 @@ func (n *Node) currentAccessProblems(ctx context.Context) []feature.Problem {
 	return r.Problems
 }
 
-// trusted reports whether the members can be presumed honest, which holds everywhere but in an untrusted network.
-func (n *Node) trusted() bool { return n.cfg.Profile != ProfileWAN || n.gate.Private() }
+// trusted reports whether this node's settings presume the members honest. Replica.OpenedByMember overrides that.
+func (n *Node) trusted() bool { return n.gate.Private() || !n.cfg.Network.Open }
+
+// isOpen reports whether anyone can become a member, through this node or another one.
+func (n *Node) isOpen() bool { return !n.trusted() || n.replica.OpenedByMember() }

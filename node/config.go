@@ -46,9 +46,8 @@ const (
 //	reload      a running node can apply a change
 //	flag, help  the flag of p2pnode run, and one line for that flag and for config.toml
 type Config struct {
-	// Profile selects the defaults of all other settings. It also decides whom the node trusts. A local node accepts jobs, handler
-	// triggers and requests to its voter from any member. A wan node without authorities has lower limits for state, and
-	// takes longer to declare a crashed member dead (see MembershipConfig).
+	// Profile selects the defaults of all other settings. A local node also accepts jobs, handler triggers and requests to its voter
+	// from any member.
 	Profile string `toml:"profile" choices:"local,lan,wan" default:"lan" flag:"profile" help:"set of defaults for all other settings"`
 
 	Node       NodeConfig       `toml:"node"`
@@ -189,7 +188,8 @@ type NetworkConfig struct {
 
 	// Open lets anyone on the Internet join a network without authorities through this node, and so read, overwrite and delete
 	// all its keys. Without it, the node maps no port, and accepts only members and the peers that have the network's secret or a
-	// grant. It has no effect in a private network.
+	// grant. No member of an open network trusts the others, and this node has a lower default of State.MaxMemory. It has no effect
+	// in a private network.
 	Open bool `toml:"open" flag:"open" help:"let anyone on the Internet join, read and write a network without authorities"`
 
 	// Invite is a token from p2pnode access invite, or @FILE for a file that holds one. It supplies the network's name, its authorities
@@ -272,7 +272,7 @@ type MembershipConfig struct {
 
 	// ForgetAfter is how long the state of a dead or departed member is kept. The maximum is the length of the quarantine that
 	// follows. This node's own downtime does not count, and the state stays for as long as it has shared keys that no node has
-	// adopted, unless StateConfig.Keep is false in an untrusted network.
+	// adopted, unless StateConfig.Keep is false on an open node.
 	ForgetAfter time.Duration `toml:"forget_after" range:"1m to 720h" default:"24h" help:"time until a dead member's state is dropped"`
 
 	// MaxClockSkew is the wall-clock difference at which the node warns, and stops deleting keys and invites by its own
@@ -308,11 +308,11 @@ type StateConfig struct {
 	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
-	// about 3,500 nodes with little state. In a private network the default is 256 in profile wan too. The default is
+	// about 3,500 nodes with little state. The default is 16 with Network.Open and no authority. It is otherwise
 	// lowered to a quarter of the machine's or container's memory, but not below 16. When the budget is full, new owners are
 	// rejected, and an established owner evicts those that have been known for less than half as long, unless shared keys depend
 	// on them. In an open network, anyone who can connect can make the node use the whole budget.
-	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of the machine's or container's)"`
+	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" help:"memory limit for the state of all members (by default 16 on an open node, and at most a quarter of the machine's or container's)"`
 
 	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a
 	// guess. The history of a topic takes at most 4 MiB.
@@ -320,7 +320,7 @@ type StateConfig struct {
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
 	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used; the writer's signed copy then
-	// stays. If it is false in an untrusted network, the node drops a member's keys when it forgets that member.
+	// stays. If it is false on a node with Network.Open and no authority, the node drops a member's keys when it forgets that member.
 	Keep bool `toml:"keep" default:"true" help:"adopt the shared keys of dead or departed members"`
 
 	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. The default is a guess: longer

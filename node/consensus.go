@@ -24,7 +24,7 @@ func (n *Node) makeConsensus() (err error) {
 	c, cfg := &n.cfg.Consensus, consensus.DefaultConfig()
 	cfg.Voters, cfg.Clients, cfg.AnyClient = decodePeers(c.Voters), decodePeers(c.Clients), n.cfg.Profile == ProfileLocal
 	cfg.Topic, cfg.Dir, cfg.Logger = c.Topic, n.cfg.DataDir, n.log
-	cfg.TrustMembers = n.cfg.Profile != ProfileWAN
+	cfg.TrustMembers = n.trusted()
 	cfg.ElectionTimeout = cmp.Or(c.ElectionTimeout, cfg.ElectionTimeout)
 	if n.consensus, err = consensus.New(n.replica, cfg); err != nil {
 		return NewError(CodeBadConfig, err, "consensus.voters: "+err.Error(), "list the peer ids of p2pnode nodes")

@@ -10,20 +10,22 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/container"
 )
 
+// openMemory is the default of State.MaxMemory, in MiB, for a node through which anyone can join, and so fill that budget.
+const openMemory = 16
+
 // Effective returns the configuration with which New runs a node. It replaces each HOST[:PORT] among the addresses to
 // listen on and to announce with multiaddrs, and applies Network.Link. It also adjusts State.MaxMemory, as its documentation
 // says, if it has the value of DefaultConfig and is not listed in Explicit.
 func (c *Config) Effective() Config {
 	e := c.withMultiaddrs()
 	e.applyLink()
-	initial := DefaultConfig(c.Profile).State
-	suited := initial
-	if e.IsPrivate() { // only members can write, whatever the profile
-		suited = DefaultConfig(ProfileLAN).State
+	if c.State.MaxMemory != DefaultConfig(c.Profile).State.MaxMemory || slices.Contains(c.Explicit, "state.max_memory") {
+		return e
 	}
-	if c.State.MaxMemory == initial.MaxMemory && !slices.Contains(c.Explicit, "state.max_memory") {
-		e.State.MaxMemory = container.Budget(suited.MaxMemory)
+	if e.Network.Open && !e.IsPrivate() {
+		e.State.MaxMemory = openMemory
 	}
+	e.State.MaxMemory = container.Budget(e.State.MaxMemory)
 	return e
 }
 

@@ -8,27 +8,26 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/container"
 )
 
-func TestEffectiveDefaultsOfAWANNode(t *testing.T) {
+func TestDefaultBudgetFollowsWhoCanJoin(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		private    bool
-		memory     int
-		explicit   []string
-		wantMemory int
+		configure func(*Config)
+		want      int
 	}{
-		"open":              {false, 16, nil, 16},
-		"private":           {true, 16, nil, container.Budget(256)},
-		"another budget":    {true, 20, nil, 20},
-		"explicit defaults": {true, 16, []string{"state.max_memory"}, 16},
+		"unlisted":          {func(*Config) {}, container.Budget(256)},
+		"open":              {func(c *Config) { c.Network.Open = true }, 16},
+		"private":           {func(c *Config) { c.Network.Open, c.Network.Private = true, true }, container.Budget(256)},
+		"another budget":    {func(c *Config) { c.Network.Open, c.State.MaxMemory = true, 20 }, 20},
+		"explicit defaults": {func(c *Config) { c.Network.Open, c.Explicit = true, []string{"state.max_memory"} }, 256},
 	} {
-		t.Run(name, func(t *testing.T) {
-			cfg := DefaultConfig(ProfileWAN)
-			cfg.Network.Private, cfg.State.MaxMemory, cfg.Explicit = c.private, c.memory, c.explicit
+		for _, profile := range []string{ProfileLocal, ProfileLAN, ProfileWAN} {
+			cfg := DefaultConfig(profile)
+			c.configure(&cfg)
 			got := cfg.Effective()
 			require.True(t, got.State.Keep)
-			require.Equal(t, c.wantMemory, got.State.MaxMemory)
+			require.Equal(t, c.want, got.State.MaxMemory, "%s, %s", name, profile)
 			require.Equal(t, got, got.Effective(), "the command and New both apply it")
-		})
+		}
 	}
 }
 

@@ -108,6 +108,58 @@ func TestMembersThatJoinThroughAnOpenOneMeetEachOther(t *testing.T) {
 	})
 }
 
+// setNumbered sets key/0 and the following keys in one write.
+func (n *running) setNumbered(t *testing.T, keys int) {
+	t.Helper()
+	var txn replica.Txn
+	for i := range keys {
+		txn.Set = append(txn.Set, replica.TxnSet{Key: fmt.Sprint("key/", i), Value: []byte("3")})
+	}
+	_, err := n.topic(t).Transact(t.Context(), txn)
+	require.NoError(t, err)
+}
+
+func TestNeitherAProfileNorAnOpenMemberLowersTheQuota(t *testing.T) {
+	t.Parallel()
+	for _, open := range []bool{false, true} {
+		onInternet(t, func(t *testing.T, net internet) {
+			cfg := net.config()
+			cfg.Profile, cfg.Network.Secret = ProfileLAN, passphrase
+			server := net.start("11.0.0.1", cfg)
+			server.setNumbered(t, 5000)
+			cfg = net.config(server)
+			cfg.Network.Secret, cfg.Network.Open = passphrase, open
+			laptop := net.start("12.0.0.1", cfg)
+			laptop.awaitValue(t, "key/4999", "3")
+			laptop.set(t, "from", "laptop")
+			server.awaitValue(t, "from", "laptop")
+			server.set(t, "another", "1")
+			laptop.awaitValue(t, "another", "1")
+			require.Equal(t, []bool{open, open}, []bool{server.isOpen(), laptop.isOpen()})
+		})
+	}
+}
+
+func TestMemberThatHasMetAnOpenOneTrustsNoMember(t *testing.T) {
+	t.Parallel()
+	onInternet(t, func(t *testing.T, net internet) {
+		cfg := net.config()
+		cfg.Network.Open = true
+		open := net.start("11.0.0.1", cfg)
+		open.set(t, "tea", "3")
+		cfg = net.config(open)
+		member := net.start("12.0.0.1", cfg)
+		member.awaitValue(t, "tea", "3")
+		require.True(t, member.isOpen())
+
+		require.NoError(t, open.stop())
+		require.NoError(t, member.stop())
+		member = net.start("12.0.0.2", cfg)
+		member.awaitValue(t, "tea", "3")
+		require.True(t, member.isOpen(), "the peers that have joined through it can still connect")
+	})
+}
+
 func TestSharedKeyOutlivesItsWriterInAnOpenWANNetwork(t *testing.T) {
 	t.Parallel()
 	for _, keep := range []bool{true, false} {
@@ -116,10 +168,8 @@ func TestSharedKeyOutlivesItsWriterInAnOpenWANNetwork(t *testing.T) {
 			cfg.Network.Open, cfg.Membership.ForgetAfter, cfg.State.Keep = true, time.Minute, keep
 			holder := net.start("11.0.0.1", cfg)
 			writer := net.start("12.0.0.1", net.config(holder))
-			const keys = 2000 // more than one node adopts
-			for i := range keys {
-				writer.set(t, fmt.Sprint("key/", i), "3")
-			}
+			const keys = 2000
+			writer.setNumbered(t, keys)
 			holder.awaitValue(t, fmt.Sprint("key/", keys-1), "3")
 			require.NoError(t, writer.stop())
 			time.Sleep(10 * time.Minute)

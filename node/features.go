@@ -20,7 +20,7 @@ import (
 // order of the list.
 func (n *Node) makeFeatures() {
 	n.monitor = members.Monitor{
-		Host: n.host, Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, Untrusted: !n.trusted(),
+		Host: n.host, Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, IsOpen: n.isOpen,
 	}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{
@@ -30,7 +30,7 @@ func (n *Node) makeFeatures() {
 		{Report: n.reportAccess, Ready: n.checkAdmitted},
 		n.admissionFeature(),
 		n.bootstrap.FirstSync(n.replica, n.syncSources()),
-		replication.Contact(n.replica, n.trusted()),
+		replication.Contact(n.replica, n.isOpen),
 		n.monitor.Feature(),
 		n.bootstrap.Feature(n.replica),
 		replication.KeysAtRisk(n.replica, n.topics),

@@ -161,7 +161,9 @@ func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
 	cfg.Node.Name, cfg.API.Listen = fmt.Sprint("n", machine), "off"
 	cfg.Network.MDNS, cfg.Network.UPnP = false, false // they would use the real network
 	cfg.Network.Listen, cfg.Network.Bootstrap = []string{quicAt(w.ip(machine))}, bootstrap
-	cfg.Network.Open = true
+	if cfg.Network.Open = w.options.profile == ProfileWAN; !cfg.Network.Open {
+		cfg.Network.Secret = passphrase
+	}
 	cfg.Network.RelayService = machine == 0 && w.options.relayed > 0
 	if w.hasOnlyRelay(machine) {
 		cfg.Network.Relay = RelayOnly

@@ -21,7 +21,7 @@ var (
 	worldNodes   = flag.Int("world-nodes", 48, "number of machines")
 	worldSites   = flag.Int("world-sites", globe.MaxSites, "number of data centres")
 	worldRelayed = flag.Int("world-relayed", 0, "machines that can reach only the relay; needs the profile lan or wan")
-	worldProfile = flag.String("world-profile", ProfileLocal, "profile of the nodes")
+	worldProfile = flag.String("world-profile", ProfileLocal, "profile of the nodes; with wan, the network is open")
 	worldJitter  = flag.Duration("world-jitter", 0, "mean queueing delay of a packet")
 	worldMbits   = flag.Int("world-mbits", 100, "speed of each machine's link")
 	worldSettle  = flag.Duration("world-settle", 90*time.Second, "time between the start of the last machine and the measurements")

@@ -220,7 +220,7 @@ func (n besieged) endure(lasts time.Duration) {
 	h.hold()
 	n.dropped(drops)
 	if n.trusted {
-		memory.limited(hostileGrowth+hostileBudget, lasts) // the memory limit of a trusted node has room for the budget twice
+		memory.limited(hostileGrowth+hostileBudget, lasts) // a trusted node admits owners much faster
 		return
 	}
 	memory.limited(hostileGrowth, lasts)

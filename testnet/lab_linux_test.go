@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
@@ -56,11 +57,15 @@ func upLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNet {
 	return n
 }
 
-// openNodeOn returns a function that starts a node on a host. The hosts have public addresses, so the node accepts anyone, unless
-// it has the flag --open=false.
-func openNodeOn(hosts *lab.Lab, host int) func(*exec.Cmd) error {
+// nodeOn returns a function that starts a node on a host. The hosts have public addresses, so a node of the profile wan accepts
+// anyone, unless it has the flag --open=false. All others share a secret, which makes their network a trusted one.
+func nodeOn(hosts *lab.Lab, host int) func(*exec.Cmd) error {
 	return func(cmd *exec.Cmd) error {
-		cmd.Env = append(cmd.Environ(), "P2PNODE_NETWORK_OPEN=true")
+		admits := "P2PNODE_NETWORK_SECRET=the nodes of one lab"
+		if slices.Contains(cmd.Args, node.ProfileWAN) {
+			admits = "P2PNODE_NETWORK_OPEN=true"
+		}
+		cmd.Env = append(cmd.Environ(), admits)
 		return hosts.Start(host, cmd)
 	}
 }
@@ -129,7 +134,7 @@ func (n labNet) spawn(p plan, i int) (*child, error) {
 	if i > 0 {
 		bootstrap = n.addrs(p, 0)
 	}
-	return n.l.spawnBy(openNodeOn(n.lab, i), p.Nodes[i], bootstrap, n.flags(i)...)
+	return n.l.spawnBy(nodeOn(n.lab, i), p.Nodes[i], bootstrap, n.flags(i)...)
 }
 
 // addrs returns the QUIC and TCP addresses of node i.

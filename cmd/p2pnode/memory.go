@@ -19,6 +19,9 @@ const (
 	// garbage collector runs more often. Measured: 11 MiB when idle, 35 MiB under attack.
 	besideState = 48 << 20
 
+	// smallBudget is the largest budget of which a second copy fits into besideState, in bytes.
+	smallBudget = 16 << 20
+
 	// raftLog is added for a node that may be a voter, in bytes: its log of up to 72 MiB with its indexes, and room for the heap to grow.
 	// Without it, the collector would run all the time once the log is full.
 	raftLog = 144 << 20
@@ -58,7 +61,7 @@ func (c *collector) boundMemory(cfg *node.Config) {
 	c.followHeap()
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		limit := besideState + int64(cfg.State.MaxMemory)<<20
-		if cfg.Profile != node.ProfileWAN || cfg.IsPrivate() {
+		if cfg.State.MaxMemory<<20 > smallBudget {
 			limit += int64(cfg.State.MaxMemory) << 20 // one owner may fill the budget, and is held twice during a transfer or an export
 		}
 		if len(cfg.Consensus.Voters) > 0 {

@@ -80,7 +80,7 @@ The size of a text file is that in UTF-8, with one byte for each line end.
 | payload of a job, an event, a log record or a query | 16 KiB |
 | key, and its value | 256 bytes, and 64 KiB |
 | file of 'state apply' | 32 MiB, and 100,000 keys with those that '--prune' deletes |
-| keys of 'state del --prefix' | 100,000 |
+| keys that 'state del --prefix' deletes in one write | 100,000 |
 | proof | 256 KiB |
 | line of an export or a backup | 4 MiB, or 128 MiB with the updates of an owner |
 | other data in an export | 1,000 lines or 32 MiB in a row |
@@ -92,6 +92,7 @@ The size of a text file is that in UTF-8, with one byte for each line end.
 | HTTP body of a service, or in the Consul API | 64 KiB |
 | HTTP body of a gauge | 1 KiB |
 | HTTP body of a lock | 128 bytes |
+| all HTTP bodies of more than 128 KiB at a time, and so each of them | half of 'state.max_memory', from 4 to 80 MiB; further ones wait, as they do during an import or a restore |
 | other JSON bodies | 1 MiB, nested only as in the OpenAPI document |
 
 ## Files

@@ -48,12 +48,15 @@ type Config struct {
 	// network should use about the same value.
 	BeatBudget int
 
-	// Trusting means that members are trusted to advertise their real addresses, as when the network has authorities or
-	// the profile is local or lan. The default is false. If it is set, a member whose port refuses connections from a
+	// Trusting means that members are trusted to advertise their real addresses, as when the network is private or
+	// unlisted. The default is false. If it is set, a member whose port refuses connections from a
 	// whole quorum and from this node is declared dead after refusedTimeout instead of SuspicionMin. A replica then also
 	// keeps a silent member for as long as shared keys depend on it.
 	Trusting bool
 }
+
+// Distrust turns Config.Trusting off.
+func (t *Table) Distrust() { t.cfg.Trusting = false }
 
 // DefaultConfig returns the defaults documented on the fields of Config.
 func DefaultConfig() Config {

@@ -66,12 +66,10 @@ type Config struct {
 	// evict members that have been known for less than half as long, unless shared keys depend on them and TimeLimits is off.
 	// A Follower returns ErrMemoryFull instead. Default 256 MiB, as for
 	// a node; range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget, so lower it there: 16 MiB
-	// hold about 3,500 nodes with little state, or 15 at their quota.
+	// hold about 3,500 nodes with little state.
 	MaxMemory int
-	// LargeState raises the limits of each owner on each topic from wire.MaxEntries and wire.MaxBytes to wire.MaxLargeEntries and
-	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all running members do.
-	// Default true, as for a node. Turn it off in an open network that untrusted peers can reach, where a single peer could
-	// otherwise fill the memory. A replica of a private network and a Follower always have the large limits.
+	// LargeState lets this node own wire.MaxLargeEntries and wire.MaxLargeBytes on each topic. Without it, a node of a non-private
+	// network keeps its own state within wire.MaxEntries and wire.MaxBytes. It does not limit other members. Default true.
 	LargeState bool
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
 	// They are limited to 4 MiB per topic.
@@ -212,7 +210,9 @@ func inRange[T cmp.Ordered](what string, v, least, most T) error {
 }
 
 // trusted reports whether this node is a member of a network whose peers are trusted not to fill its memory on purpose.
-func (r *Replica) trusted() bool { return !r.follows && (r.cfg.Liveness.Trusting || r.gate.Private()) }
+func (r *Replica) trusted() bool {
+	return !r.follows && (r.gate.Private() || r.cfg.Liveness.Trusting && !r.OpenedByMember())
+}
 
 // keepsKeys reports whether time alone never removes a shared key from this replica.
 func (r *Replica) keepsKeys() bool {

@@ -168,13 +168,9 @@ var contactStates = map[contact.State]ContactState{
 var errIncomplete = errors.New("this node lacks state")
 
 // incompleteError explains a decision with contact.Result.Incomplete.
-func (r *Replica) incompleteError(view *holder.View, topic string) error {
-	switch {
-	case r.follows:
+func (r *Replica) incompleteError(topic string) error {
+	if r.follows {
 		return r.memoryFull()
-	case view.ExceedsLimits(topic):
-		return fmt.Errorf("%w of topic %s, because a member owns more than its limits allow: "+
-			"delete keys, or give it the profile or the Config.LargeState of that member", errIncomplete, topic)
 	}
 	return fmt.Errorf("%w of topic %s, because its state.max_memory is full (replica.Config.MaxMemory in Go)", errIncomplete, topic)
 }
@@ -190,7 +186,7 @@ func (r *Replica) publishContacts(view *holder.View, fault error, failure string
 		switch c.Reader = reader; {
 		case fault != nil:
 		case result.Incomplete:
-			c.Err = r.incompleteError(view, name)
+			c.Err = r.incompleteError(name)
 		case c.State == ContactNotAdmitted && view.Reads():
 			c.Err = r.notPublished([]string{name}, view.Access().Published())
 		}

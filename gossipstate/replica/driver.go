@@ -31,7 +31,7 @@ func (r *Replica) holderConfig() holder.Config {
 	cfg := holder.Config{
 		Self: r.self, Network: c.Network, Topics: c.Topics, Store: r.store,
 		Follower: r.follows, ReadsOnly: r.readsOnly(),
-		Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Large: r.domain("").Large,
+		Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Open: c.Open && !r.follows && !r.trusted(),
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
@@ -39,6 +39,8 @@ func (r *Replica) holderConfig() holder.Config {
 	}
 	if r.gate.Private() {
 		cfg.Authorities, cfg.MayRead = r.gate.Authorities(), !c.AwaitGrant
+	} else if !c.LargeState {
+		cfg.Quota = wire.BaseLimits()
 	}
 	return cfg
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -96,11 +97,14 @@ func (t *loop) lookUp(p peer.ID) {
 	}
 }
 
-// noteStoredMembers tells the gate whether an earlier process has joined a network.
+// noteStoredMembers tells the gate whether an earlier process has joined a network, and notes an open member.
 func (t *loop) noteStoredMembers() {
 	isOther := func(m wire.Item) bool { return m.Owner != t.r.self }
 	if slices.ContainsFunc(t.view.Members().State.Items(), isOther) || t.view.Life.Quarantine().Len() > 0 {
 		t.r.gate.NoteJoined()
+	}
+	for _, m := range t.view.Members().State.Items() {
+		t.noteIfOpen(m.Owner)
 	}
 }
 
@@ -119,6 +123,9 @@ func (t *loop) noteMemberEvents(events []gossipstate.Event) {
 			r.gate.NoteJoined()
 			r.gate.NoteMember(PeerOf(e.New.Owner))
 		}
+		if e.Key == limits.Key {
+			t.noteIfOpen(e.New.Owner)
+		}
 		if p, ok := grantee(e.Key); ok {
 			r.gate.NoteGrant(p)
 			granted = append(granted, p)
@@ -128,6 +135,24 @@ func (t *loop) noteMemberEvents(events []gossipstate.Event) {
 		r.dialNewMembers(t.tasks, granted)
 	}
 }
+
+// noteIfOpen ends the trust in the members if this one advertises that anyone can join through it. A missing holder.KeyAccepts does
+// not show that, because a member of a network that was private has none.
+func (t *loop) noteIfOpen(member wire.ID) {
+	r := t.r
+	if r.gate.Private() || r.cfg.Open || member == r.self {
+		return
+	}
+	if limits.HasFeature(t.view.Described(member, limits.Key), limits.Open) {
+		r.opened.Store(true)
+		t.holder.NoteOpenMember()
+	}
+}
+
+// OpenedByMember reports whether this node, which has neither Config.Open nor an authority, has learned of an open member. The node
+// then trusts no member, whatever its configuration says. That lasts until it stops, because the peers that have joined through that
+// member can stay. It does not block.
+func (r *Replica) OpenedByMember() bool { return r.opened.Load() }
 
 // accepts returns the field of this node's description that says who can join through it.
 func (r *Replica) accepts() gossipstate.Mutation {

@@ -158,7 +158,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 	c.t.Helper()
 	setup := nodeSetup{cfg: DefaultConfig("test")}
 	setup.cfg.FirstSync, setup.cfg.TimeLimits = 500*time.Millisecond, c.timeLimits
-	setup.cfg.OwnsHost, setup.cfg.LargeState = true, false // most tests reach the base limits
+	setup.cfg.OwnsHost, setup.cfg.LargeState = true, false // most tests reach the lower quota
 	setup.cfg.Open = true                                  // most tests have peers that speak only some of the protocols
 	if len(c.nodes) == 0 {
 		setup.cfg.FirstSync = 0

@@ -99,18 +99,31 @@ func TestARejectedCopyCountsUntilAllItsHoldersHaveBeenAwayForForgetAfter(t *test
 	})
 }
 
-func TestAReplicaIsNotCurrentWhileACopyExceedsItsLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		writer := c.start(withLargeState())
-		writer.large(t, "doc/", 20)
-		small := c.start()
-		c.connect(small, writer)
-		within(t, time.Minute, "it learns why", func() bool { return small.topic(t).Contact().Err != nil })
-		_, topics := small.backUp(t)
-		require.ErrorContains(t, topics[0].Missing, "more than its limits allow")
-		writer.deleteLarge(t, "doc/", 19)
-		within(t, time.Minute, "it is current", func() bool { return small.isCurrent(t) })
-		require.NotEmpty(t, small.get(t, "doc/19"))
-	})
+func TestAReplicaWithRoomIsCurrentOnceItHasWhatRunningMembersOffer(t *testing.T) {
+	for name, otherHasIt := range map[string]bool{"no member has the copy": false, "another member has it": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				writer, other, full := c.start(), c.start(), c.start()
+				c.line(writer, other, full, writer)
+				c.agree(writer, other, full)
+				full.limitMemory(t, 100_000)
+				if !otherHasIt {
+					other.limitMemory(t, 100_000)
+				}
+				writer.large(t, "doc/", 3)
+				within(t, time.Minute, "it rejects the copy", func() bool { return len(full.room(t).Refused) == 1 })
+				time.Sleep(time.Minute)
+				require.NoError(t, writer.Leave(t.Context()))
+				writer.kill()
+
+				other.limitMemory(t, 1<<20)
+				full.limitMemory(t, 1<<20)
+				within(t, 30*time.Second, "both are current", func() bool { return full.isCurrent(t) && other.isCurrent(t) })
+				require.Equal(t, otherHasIt, full.get(t, "doc/2") != "")
+				_, topics := full.backUp(t)
+				require.NoError(t, topics[0].Missing)
+			})
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -25,14 +26,45 @@ func numberedKeys(n, size int) []gossipstate.Mutation {
 	return all
 }
 
+// advertiseLimits replaces the limits in n's description. Those of release 0.8 can be lower than what n accepts.
+func (n *node) advertiseLimits(t *testing.T, l wire.Limits) {
+	t.Helper()
+	value := fmt.Sprintf("%d %d %s", l.Entries, l.Bytes, limits.Steady)
+	within(t, time.Minute, "it has described itself", func() (published bool) {
+		n.inLoop(t, func(tb *loop) { published = tb.view.Me.Published })
+		return published
+	})
+	var err error
+	n.inLoop(t, func(tb *loop) { err = tb.holder.Announce(limits.Key, value, time.Now()) })
+	require.NoError(t, err)
+}
+
+func TestAMemberWithoutLargeStateLimitsOnlyItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		writer, small := c.start(withLargeState()), c.machine()
+		c.connect(writer, small.node)
+		c.agree(writer, small.node)
+		writer.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
+		c.agree(writer, small.node)
+		_, err := small.topic(t).Write(t.Context(), numberedKeys(wire.MaxEntries+1, 2)...)
+		require.ErrorAs(t, err, new(*gossipstate.QuotaError))
+
+		writer.kill()
+		small.restart()
+		require.Len(t, small.listKeys(t, ListOptions{}), wire.MaxEntries+1, "it starts with the last copy of the writer")
+	})
+}
+
 func TestAWriteBeyondTheSmallestLimitsNamesTheMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		writer, large := c.start(withLargeState()), c.start(withLargeState())
-		small := c.machine(withConfig(func(cfg *Config) { cfg.Description.Name = "small" }))
-		c.line(writer, large, small.node)
+		small := c.start(withConfig(func(cfg *Config) { cfg.Description.Name = "small" }))
+		c.line(writer, large, small)
+		small.advertiseLimits(t, wire.BaseLimits())
 		writer.mustWrite(t, numberedKeys(wire.MaxEntries, 1)...)
-		c.agree(writer, large, small.node)
+		c.agree(writer, large, small)
 
 		_, err := writer.topic(t).Set(t.Context(), "more", nil, WriteOptions{})
 		var limited *LimitedError
@@ -42,17 +74,15 @@ func TestAWriteBeyondTheSmallestLimitsNamesTheMembers(t *testing.T) {
 		require.ErrorContains(t, err, `the limit is 4096 because these members accept no more: "small"`)
 		require.True(t, writer.room(t).Quotas[0].NearlyFull())
 
-		small.options = append(small.options, withLargeState())
-		small.restart()
-		c.connect(small.node, large)
+		small.advertiseLimits(t, limits.Accepted())
 		within(t, time.Minute, "the quota rises", func() bool { return len(writer.room(t).Limiting) == 0 })
 		writer.set(t, "more", "x")
-		c.agree(writer, large, small.node)
+		c.agree(writer, large, small)
 		require.False(t, writer.room(t).Quotas[0].NearlyFull())
 	})
 }
 
-func TestASmallMemberThatJoinsLaterReceivesAllButTheLargeOwner(t *testing.T) {
+func TestASmallMemberThatJoinsLaterIsSentAllButTheLargeOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		writer, other := c.start(withLargeState(), withoutRumors()), c.start(withLargeState(), withoutRumors())
@@ -60,19 +90,17 @@ func TestASmallMemberThatJoinsLaterReceivesAllButTheLargeOwner(t *testing.T) {
 		writer.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
 		other.set(t, "color", "teal")
 		c.agree(writer, other)
-		small := c.start(withoutRumors())
+		small := c.start(withoutRumors(), withFirstSync(0))
+		small.advertiseLimits(t, wire.BaseLimits())
 		c.connect(small, writer)
 		within(t, time.Minute, "it joins", func() bool { return small.get(t, "color") == "teal" && len(writer.room(t).Limiting) == 1 })
-		time.Sleep(time.Minute)
-		faults := small.count(CountDropped, "too_large")
 		small.set(t, "from", "small")
 		writer.set(t, "k/000000", "y")
 		within(t, time.Minute, "both go on", func() bool { return other.get(t, "from") == "small" && other.get(t, "k/000000") == "y" })
 		time.Sleep(time.Minute)
-		require.Equal(t, faults, small.count(CountDropped, "too_large"), "a member is not sent what it would reject")
+		require.NotEqual(t, "y", small.get(t, "k/000000"), "a member is not sent what it would reject")
 		_, err := writer.topic(t).Set(t.Context(), "more", nil, WriteOptions{})
 		require.ErrorAs(t, err, new(*LimitedError))
-		require.Contains(t, small.load(t, writer.export(t, ExportOptions{}), false), ImportRefused)
 	})
 }
 
@@ -107,34 +135,6 @@ func TestALargeOwnerSurvivesJoinRestartExportAndLoss(t *testing.T) {
 	})
 }
 
-func TestAStartWithLowerLimitsKeepsTheLastCopyOfAWriter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, key := newCluster(t), withKey(newKey(t))
-		holder, writer := c.machine(key, withLargeState()), c.start(withLargeState())
-		writer.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
-		c.connect(holder.node, writer)
-		hasAll := func() bool { return len(holder.listKeys(t, ListOptions{})) == wire.MaxEntries+1 }
-		within(t, time.Minute, "the holder has the keys", hasAll)
-		writer.kill()
-		holder.halt()
-		mistaken := openStore(t, holder.dir)
-		require.ErrorIs(t, c.start(key, withStore(mistaken)).ended(t, time.Minute), wire.ErrTooLarge)
-		require.NoError(t, mistaken.Close())
-		holder.boot()
-		within(t, time.Minute, "the holder still has the keys", hasAll)
-	})
-}
-
-func TestANodeDoesNotStartOnOwnStateBeyondItsLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, key := newCluster(t), withKey(newKey(t))
-		m := c.machine(key, withLargeState())
-		m.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
-		m.halt()
-		require.ErrorIs(t, c.start(key, withStore(openStore(t, m.dir))).ended(t, time.Minute), wire.ErrTooLarge)
-	})
-}
-
 func TestMemberThatIsGoneLowersNoQuota(t *testing.T) {
 	for _, status := range []string{"left", "dead"} {
 		t.Run(status, func(t *testing.T) {
@@ -142,6 +142,7 @@ func TestMemberThatIsGoneLowersNoQuota(t *testing.T) {
 				c := newCluster(t)
 				writer, other, small := c.start(withLargeState()), c.start(withLargeState()), c.start()
 				c.line(writer, other, small, writer)
+				small.advertiseLimits(t, wire.BaseLimits())
 				c.agree(writer, other, small)
 				require.Len(t, writer.room(t).Limiting, 1)
 				if status == "left" {

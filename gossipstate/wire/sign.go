@@ -18,7 +18,7 @@ type Domain struct {
 	Topic   string
 
 	// Large accepts owners with up to MaxLargeEntries and MaxLargeBytes, instead of MaxEntries and MaxBytes. It is not part of the
-	// signature. A program that reads a network must set it, unless the nodes have the profile wan and no authorities.
+	// signature. A program that reads a network must set it.
 	Large bool
 }
 

@@ -51,5 +51,5 @@ func (s *Server) nameRefusers(ctx context.Context, e *Error) {
 // limitedProblem explains a write that exceeds the limits of other members.
 func limitedProblem(err *replica.LimitedError) *Error {
 	return problem(node.CodeQuotaExceeded, err.Error(),
-		"give those members a profile other than wan; remove one that is gone with 'p2pnode access forget NAME', which drops its keys")
+		"upgrade those members; remove one that is gone with 'p2pnode access forget NAME', which drops its keys")
 }

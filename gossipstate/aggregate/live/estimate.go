@@ -69,7 +69,7 @@ func (a *Aggregator) runRounds(ctx context.Context) error {
 			return err
 		}
 		names := v.estimatedNames()
-		if len(names) == 0 || !a.replica.Contributes(a.self, aggregate.Key) {
+		if len(names) == 0 || a.replica.OpenedByMember() || !a.replica.Contributes(a.self, aggregate.Key) {
 			return nil
 		}
 		if links == nil {

@@ -42,7 +42,7 @@ func (a *Aggregator) Set(ctx context.Context, name string, value float64, o Opti
 	switch {
 	case o.TTL != 0 && o.TTL < time.Second:
 		return 0, fmt.Errorf("%w: the time to live is %s, but must be at least 1s", aggregate.ErrInvalid, o.TTL)
-	case o.Estimate && !a.estimates:
+	case o.Estimate && (!a.estimates || a.replica.OpenedByMember()):
 		return 0, ErrNoEstimates
 	}
 	return a.submit(ctx, change{edit: func(ctx context.Context, r aggregate.Reporter) (aggregate.Reporter, error) {

@@ -222,7 +222,7 @@ func (b *Broadcaster) update(owners []layer.Owner) {
 		if err != nil {
 			continue // the replica holds no state of such a peer
 		}
-		if b.cfg.Trusted {
+		if b.trustsMembers() {
 			b.readReport(author, o.Values)
 		}
 		if !b.replica.Contributes(o.ID, broadcast.Prefix) {

@@ -123,10 +123,12 @@ func (b *Broadcaster) report(ctx context.Context) error {
 	return err
 }
 
+func (b *Broadcaster) trustsMembers() bool { return b.cfg.Trusted && !b.replica.OpenedByMember() }
+
 // nextReport returns what this node's report should hold, and whether that includes a departure that no member has
 // reported.
 func (b *Broadcaster) nextReport() (report Cursor, due bool) {
-	if !b.cfg.Trusted {
+	if !b.trustsMembers() {
 		return Cursor{}, false
 	}
 	b.mu.Lock()

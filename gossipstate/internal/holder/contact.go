@@ -63,8 +63,10 @@ func (h *Holder) CheckAdmitted(now time.Time) {
 	}
 }
 
-// expectsVisitors reports whether anyone can join and vanish. Such a network has time limits, or the lower quotas.
-func (h *Holder) expectsVisitors() bool { return !h.cfg.KeepsKeys || !h.cfg.Trusted && !h.cfg.Large }
+// expectsVisitors reports whether members can be expected to join and vanish.
+func (h *Holder) expectsVisitors() bool {
+	return h.cfg.Open || h.hasOpenMember && !h.cfg.Follower || !h.cfg.KeepsKeys
+}
 
 // DecideContact decides the state of every topic.
 func (h *Holder) DecideContact(now time.Time) {
@@ -137,7 +139,6 @@ func (s *Sync) NoteCaughtUp() {
 			s.pullWithheld(h.topics[name])
 		}
 		if s.isComplete(name) {
-			s.noteWithheld(name)
 			h.Contact.Synced(name, s.peer, s.TheirContact(name), s.provenTime(name))
 		}
 	}

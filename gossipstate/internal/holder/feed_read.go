@@ -85,7 +85,7 @@ func (s *Sync) FeedWants(topic string, theirs []wire.Item) (wants []wire.Want) {
 			return h.access.public.Access(h.cfg.Authorities).Authority(owner)
 		}
 	}
-	h.Memory.RetryChanged(topic, theirs, h.env.Now())
+	h.Memory.RetryChanged(topic, s.peer, theirs, h.env.Now())
 	for _, want := range reconcile.Compare(state.Items(), theirs).Ask {
 		if s.snapshots[policy.Key{Topic: topic, Owner: want.Owner}] {
 			want = wire.Want{Owner: want.Owner}

@@ -87,6 +87,7 @@ type Inputs interface {
 	LoseSource(peer wire.ID)
 
 	// Access lists and readers.
+	NoteOpenMember()
 	CheckAdmitted(now time.Time)
 	RefusedBy(by wire.ID, versions *[]wire.Want)
 	CopyAccessLists(now time.Time)
@@ -96,7 +97,7 @@ type Inputs interface {
 	// Joining a topic while the node runs, and leaving it.
 	CreateTopic(name string, now time.Time) (*Topic, error)
 	LoadNotes(topics ...string) error
-	Restore(tt *Topic, c *store.Copy) error
+	Restore(tt *Topic, c *store.Copy)
 	LoadRecords(tt *Topic) error
 	SignSalvaged(tt *Topic, now time.Time) error
 	JoinTopic(tt *Topic, now time.Time) error

@@ -3,7 +3,6 @@
 package holder
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -43,7 +42,7 @@ func (v *View) NetworkLimits() (smallest wire.Limits, limiting []wire.ID) {
 	n, members := &v.limits, v.Members().items.Len()
 	if n.seq != v.membership || n.members != members {
 		n.seq, n.members = v.membership, members
-		n.smallest, n.limiting = limits.Smallest(v.Self, v.acceptedLimits(), v.advertisedLimits)
+		n.smallest, n.limiting = limits.Smallest(v.Self, v.advertisedLimits)
 	}
 	return n.smallest, n.limiting
 }
@@ -67,20 +66,6 @@ func (v *View) ExceedsPeer(d *gossipstate.Digest, member gossipstate.ID) bool {
 	}
 	return member != d.Owner && v.IsMember(member) && !v.limitsOf(member).Allow(d)
 }
-
-// checkStored returns an error if a stored copy on tt exceeds this node's limits. It would otherwise be discarded as damaged,
-// although it may be the last one.
-func (tt *Topic) checkStored(signed wire.SignedDigest) error {
-	d, err := wire.UnmarshalDigest(signed.Digest)
-	if l := tt.Domain.Limits(); err == nil && !l.Allow(&d) {
-		return fmt.Errorf("%w: the store has %d entries and %d bytes of one node, but the configuration allows %d and %d: "+
-			"start this node with the profile or the authorities that it had before", wire.ErrTooLarge, d.Entries, d.Bytes, l.Entries, l.Bytes)
-	}
-	return nil
-}
-
-// acceptedLimits returns the largest state that this node accepts of one owner on a topic other than members.
-func (v *View) acceptedLimits() wire.Limits { return wire.Domain{Large: v.cfg.Large}.Limits() }
 
 // Own returns this node's part of the topic.
 func (tt *Topic) Own() limits.Namespace {

@@ -183,6 +183,12 @@ func (h *Holder) PullEnded(p Pull, result policy.SessionResult, now time.Time) {
 		held = &d
 	}
 	h.pulls.Done(p.PullAttempt, result, held, now)
+	switch {
+	case !result.OK, result.Truncated, result.Repaired+result.Staged > 0: // the peer may have more
+	case p.Recovery, h.Memory.Rejects(p.Topic, p.Owner): // this node has refused what the peer has
+	case h.Memory.NoteNotOffered(p.Key, p.From):
+		h.pulls.Drop(p.Key) // checkMemory asks the next peer that has offered the copy
+	}
 }
 
 // maxSketched is how many links may have sketches. Beyond that, an idle link loses them, and its next session rebuilds them in

@@ -41,7 +41,7 @@ func (h *Holder) load() error {
 	defer h.Disk.KeepDeaths(h.Life.IsDormant)
 	for _, name := range h.names {
 		tt := h.topics[name]
-		if err := h.cfg.Store.Load(name, func(c store.Copy) error { return h.Restore(tt, &c) }); err != nil {
+		if err := h.cfg.Store.Load(name, func(c store.Copy) error { h.Restore(tt, &c); return nil }); err != nil {
 			return fmt.Errorf("loading topic %q: %w", name, err)
 		}
 	}
@@ -104,12 +104,7 @@ func (h *Holder) LoadNotes(topics ...string) error {
 
 // Restore verifies one stored copy like an update from a peer. It applies the copy, or keeps it dormant if its owner has been
 // silent for long.
-func (h *Holder) Restore(tt *Topic, c *store.Copy) error {
-	if !h.follows() { // no node relies on the copies of a follower or a reader
-		if err := tt.checkStored(c.Signed); err != nil {
-			return err
-		}
-	}
+func (h *Holder) Restore(tt *Topic, c *store.Copy) {
 	now := h.env.Now()
 	err := errors.Join(damage(c)...)
 	if err == nil {
@@ -125,7 +120,6 @@ func (h *Holder) Restore(tt *Topic, c *store.Copy) error {
 			tt.salvaged = salvage(tt.Domain, c)
 		}
 	}
-	return nil
 }
 
 func damage(c *store.Copy) []error {

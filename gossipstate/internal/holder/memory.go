@@ -8,6 +8,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/memory"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -55,6 +56,12 @@ func (h *Holder) reject(tt *Topic, d *gossipstate.Digest, from wire.ID, evicted 
 	h.pulls.Drop(tt.Key(d.Owner))
 	h.Contact.NoteIncomplete(tt.Name)
 	h.Memory.Reject(tt.Name, d, from, evicted, now)
+}
+
+// runs implements memory.Node.Runs.
+func (h *Holder) runs(peer wire.ID) bool {
+	status := h.Live.Status(peer)
+	return status == liveness.Alive || status == liveness.Suspect || h.links[peer] != nil
 }
 
 // rejectEvicted records the copies of an owner that is about to be evicted as lacking, unless it is gone.

@@ -71,7 +71,7 @@ func (v *View) advertisesSteadyRate(member wire.ID) bool {
 
 // ownLimits returns this node's value of limits.Key.
 func (v *View) ownLimits() []byte {
-	return limits.Encode(v.acceptedLimits(), v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.MaxMemory)
+	return limits.Encode(v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
 }
 
 // steadyHolders caches whether all running holders of a topic advertise limits.Steady.

@@ -40,7 +40,6 @@ type Topic struct {
 	Merged     gossipstate.Version      // own version of the latest merge of such a state; 0 if there was none
 	own        ownHistory
 	formerWork formerWork
-	withheldBy wire.ID // the member that has reported contact.Withholding, or zero
 	// unrenewed is why this node's state of an earlier generation could not be signed again. Until it is, nothing else may
 	// be signed, because that would also publish the keys that the node must give up.
 	unrenewed error
@@ -98,7 +97,7 @@ func (v *View) UserTopics() []*Topic {
 
 // resetTopic replaces the state of a topic with an empty one that is not joined.
 func (h *Holder) resetTopic(name string) *Topic {
-	domain := wire.Domain{Network: h.cfg.Network, Topic: name, Large: h.cfg.Large}
+	domain := wire.Domain{Network: h.cfg.Network, Topic: name, Large: true}
 	cfg := gossipstate.DefaultConfig(domain)
 	cfg.MaxState = h.cfg.MaxMemory
 	tt := &Topic{

@@ -16,7 +16,7 @@ const (
 	// stateShare is the part of that memory that state may take by default: a quarter. The rest is for the process itself, for
 	// garbage, and for the second copy of an owner's state that a join, an export or an import holds for a moment.
 	stateShare = 4
-	// leastDefaultMemory is the smallest default of state.max_memory, in MiB. It is the default of an untrusted network.
+	// leastDefaultMemory is the smallest default of state.max_memory, in MiB. It is the default of an open node.
 	leastDefaultMemory = 16
 )
 

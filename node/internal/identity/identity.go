@@ -11,7 +11,6 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/join"
 )
@@ -154,11 +153,8 @@ func (g *Guard) runReplica(ctx context.Context, checked <-chan struct{}) error {
 	return replicaError(g.Replica.Run(ctx))
 }
 
-// replicaError adds the error code to a start that failed because of a duplicate identity or of lowered limits.
+// replicaError adds the error code to a start that failed because of a duplicate identity.
 func replicaError(err error) error {
-	if errors.Is(err, wire.ErrTooLarge) {
-		return feature.NewError("bad-config", err, err.Error(), "an open network has lower limits in the profile wan; a private one does not")
-	}
 	if errors.Is(err, replica.ErrIdentityConflict) {
 		return feature.NewError("identity-conflict", err, "another node is running with this node's key; refusing to start",
 			"stop the other node first; if this data directory is a copy, create a new key here with 'p2pnode init --new-identity'")

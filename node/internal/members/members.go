@@ -22,7 +22,7 @@ type Monitor struct {
 	Replica      *replica.Replica
 	Gate         *replica.Gate
 	MaxClockSkew time.Duration // at which it warns
-	Untrusted    bool          // anyone can become a member
+	IsOpen       func() bool   // reports whether anyone can become a member
 	phis         phiHistory
 }
 
@@ -32,7 +32,7 @@ func (o *Monitor) Feature() feature.Feature {
 }
 
 func (o *Monitor) report(_ context.Context, r *feature.Report) error {
-	r.Add(clockCheck(r.Members, o.MaxClockSkew), membershipCheck(Count(r.Members), o.Untrusted))
+	r.Add(clockCheck(r.Members, o.MaxClockSkew), membershipCheck(Count(r.Members), o.IsOpen()))
 	for _, m := range r.Members {
 		if m.Equivocated {
 			r.AddProblems(feature.Warn("equivocation", fmt.Sprintf("member %s has signed two conflicting histories", feature.Label(m)),

@@ -15,10 +15,10 @@ import (
 
 // Contact reports the topics on which the node is not current. They do not fail readiness, which must not depend on
 // other machines: a new node could then not be deployed while a holder reboots or is out of reach.
-func Contact(rep *replica.Replica, trusted bool) feature.Feature {
+func Contact(rep *replica.Replica, isOpen func() bool) feature.Feature {
 	report := func(_ context.Context, r *feature.Report) error {
 		for _, p := range contactProblems(rep.Contacts(), time.Now()) {
-			if !trusted { // the missing holders may be visitors that have vanished
+			if isOpen() { // the missing holders may be visitors that have vanished
 				p = feature.Warn(p.Code, p.Detail, p.Hint)
 			}
 			r.AddProblems(p)

@@ -122,7 +122,7 @@ func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) feature.Pr
 		return p
 	}
 	names := feature.JoinLimited(limiting, func(m replica.LimitingMember) string { return feature.Label(replica.Member{ID: m.ID, Name: m.Name}) })
-	p.Hint = "to raise the quota, give these members a profile other than wan, or forget them if they are gone: " + names
+	p.Hint = "to raise the quota, upgrade these members, or forget them if they are gone: " + names
 	if q.Entries > limits.Entries || q.Bytes > limits.Bytes {
 		p.Detail = fmt.Sprintf("this node's state on topic %s (%d entries, %s) is too large for %s: they do not receive it, and it cannot grow",
 			q.Topic, q.Entries, feature.FormatBytes(uint64(q.Bytes)), names)

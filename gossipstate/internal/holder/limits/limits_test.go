@@ -1,7 +1,9 @@
 package limits
 
 import (
+	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -20,22 +22,26 @@ func FuzzParseLimits(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		l := Parse(value)
 		require.True(t, l.Entries >= wire.MaxEntries && l.Entries <= wire.MaxLargeEntries && l.Bytes >= wire.MaxBytes && l.Bytes <= wire.MaxLargeBytes)
-		require.Equal(t, l, Parse(Encode(l, false, false, 0)))
+		require.Equal(t, l, Parse(fmt.Appendf(nil, "%d %d", l.Entries, l.Bytes)))
 	})
 }
 
 func TestSmallestLimits(t *testing.T) {
-	self, member, own := wire.ID{1}, wire.ID{2}, wire.Domain{Large: true}.Limits()
+	self, member, own := wire.ID{1}, wire.ID{2}, Accepted()
 	for advertised, want := range map[string]wire.Limits{
-		string(Encode(own, true, true, 1<<20)): own,
-		"10000 9999999999":                     {Entries: 10000, Bytes: own.Bytes},
-		"1 1":                                  wire.BaseLimits(),
-		"":                                     wire.BaseLimits(),
+		string(Encode(true, true, true, 1<<20)): own,
+		"10000 9999999999":                      {Entries: 10000, Bytes: own.Bytes},
+		"1 1":                                   wire.BaseLimits(),
+		"":                                      wire.BaseLimits(),
 	} {
-		smallest, limiting := Smallest(self, own, maps.All(map[wire.ID][]byte{self: nil, member: []byte(advertised)}))
+		smallest, limiting := Smallest(self, maps.All(map[wire.ID][]byte{self: nil, member: []byte(advertised)}))
 		require.Equal(t, want, smallest, advertised)
 		require.Equal(t, want != own, slices.Equal(limiting, []wire.ID{member}), advertised)
 	}
+}
+
+func TestAllFeaturesFitIntoTheValue(t *testing.T) {
+	require.LessOrEqual(t, len(Encode(true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
 }
 
 func TestAMemberLowersTheBudgetOnlyToAMinimum(t *testing.T) {

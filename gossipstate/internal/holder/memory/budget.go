@@ -33,6 +33,7 @@ type Node struct {
 	Pins   func(topic string) (bytes int)
 
 	IsMember      func(owner wire.ID) bool
+	Runs          func(peer wire.ID) bool  // it is connected, or a member that is not gone
 	Established   func(owner wire.ID) bool // it has priority over new owners
 	Irreplaceable func(owner wire.ID) bool // shared keys would be lost with it
 }

@@ -25,6 +25,7 @@ type testBudget struct {
 	t             *testing.T
 	pins          map[string]int
 	irreplaceable wire.ID
+	stopped       map[wire.ID]bool
 }
 
 func newBudget(t *testing.T, cfg Config, live liveness.Config) *testBudget {
@@ -37,6 +38,7 @@ func newBudget(t *testing.T, cfg Config, live liveness.Config) *testBudget {
 		Access:        func() *gossipstate.Access { return nil },
 		Pins:          func(topic string) int { return b.pins[topic] },
 		IsMember:      func(owner wire.ID) bool { return table.Status(owner) != 0 },
+		Runs:          func(peer wire.ID) bool { return !b.stopped[peer] },
 		Established:   func(owner wire.ID) bool { return table.Lived(owner) >= time.Hour },
 		Irreplaceable: func(owner wire.ID) bool { return owner == b.irreplaceable },
 	})
@@ -168,4 +170,26 @@ func TestARejectedCopyIsRequestedOnceItFits(t *testing.T) {
 	require.Equal(t, []Request{{policy.Key{Topic: "main", Owner: owner}, peer}}, b.TakeFitting())
 	require.False(t, b.Rejects("main", owner))
 	require.True(t, b.Exceeded(), "it is lacking until it has arrived")
+}
+
+func TestACopyThatFitsIsLackingOnlyWhileARunningPeerOffersIt(t *testing.T) {
+	owner, first, second := wire.ID{1}, wire.ID{2}, wire.ID{3}
+	key := policy.Key{Topic: "main", Owner: owner}
+	b := newBudget(t, Config{Limit: 10_000}, liveness.DefaultConfig())
+	lacking := func() []wire.ID { return b.LackingOwners(func(string, *wire.Digest) bool { return false }, start) }
+	b.addMember(owner, time.Hour, 1)
+	for _, peer := range []wire.ID{first, second, owner} {
+		b.Reject("main", copyOf(owner, 20_000), peer, false, start)
+	}
+	b.stopped = map[wire.ID]bool{owner: true, first: true, second: true}
+	require.Len(t, lacking(), 1, "the node would still refuse it")
+
+	b.Limit, b.stopped = 30_000, map[wire.ID]bool{owner: true}
+	for _, peer := range []wire.ID{second, first} {
+		require.Len(t, lacking(), 1)
+		require.Equal(t, []Request{{key, peer}}, b.TakeFitting())
+		require.True(t, b.NoteNotOffered(key, peer))
+	}
+	require.Empty(t, lacking())
+	require.False(t, b.Exceeded())
 }

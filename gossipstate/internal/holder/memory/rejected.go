@@ -24,6 +24,8 @@ const (
 	// LackingFor is how long a copy is reported as lacking after its last rejection, unless it is a member's and
 	// still does not fit; see isAbandoned.
 	LackingFor = 3 * RejectedFor
+	// maxSources is how many peers are remembered for each lacking copy. Guess.
+	maxSources = 8
 	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now.
 	// The delay doubles each time, up to RejectedFor. Guess.
 	changedRetry = 5 * time.Second
@@ -32,12 +34,30 @@ const (
 // lackingCopy is a copy that this node lacks because its memory budget is full.
 type lackingCopy struct {
 	digest  gossipstate.Digest // the newest one that was rejected
-	from    gossipstate.ID
+	sources []wire.ID          // the peers that have offered it, the latest first
 	at      time.Time
 	seen    time.Time     // when a peer last showed that it has the copy
 	retry   time.Duration // see changedRetry
 	evicted bool          // it was held, and made space for another
 	proven  bool          // the owner is trusted or established; it stays set if the owner stops
+}
+
+// offeredBy records that peer has the copy now.
+func (c *lackingCopy) offeredBy(peer wire.ID, now time.Time) {
+	c.sources = slices.Insert(without(c.sources, peer), 0, peer)
+	c.sources, c.seen = c.sources[:min(len(c.sources), maxSources)], now
+}
+
+func without(peers []wire.ID, peer wire.ID) []wire.ID {
+	return slices.DeleteFunc(slices.Clone(peers), func(p wire.ID) bool { return p == peer })
+}
+
+// source returns the running peer that has offered c last.
+func (m *Budget) source(c *lackingCopy) (peer wire.ID, found bool) {
+	if i := slices.IndexFunc(c.sources, m.node.Runs); i >= 0 {
+		return c.sources[i], true
+	}
+	return wire.ID{}, false
 }
 
 // rejectedFor stays well below ForgetAfter. A rejection keeps syncs from finding other versions of the copy, so it must end
@@ -51,16 +71,17 @@ func (m *Budget) Reject(topic string, d *gossipstate.Digest, from wire.ID, evict
 	m.rejected.add(topic, d, now.Add(m.rejectedFor()))
 	old, known := m.lacking[key]
 	if known && d.Compare(&old.digest) < 0 {
-		m.setSeen(key, now)
+		m.noteOffer(key, from, now)
 		return
 	}
 	established := m.node.Established(d.Owner)
 	if known || len(m.lacking) < policy.Share(established, maxRejected) {
 		m.exceeded = true
 		m.lacking[key] = lackingCopy{
-			digest: *d, from: from, at: now, seen: now, evicted: evicted,
+			digest: *d, sources: old.sources, at: now, evicted: evicted,
 			retry: max(old.retry, changedRetry), proven: old.proven || m.Trusted || established,
 		}
+		m.noteOffer(key, from, now)
 	}
 }
 
@@ -102,17 +123,23 @@ func (m *Budget) LackingOwners(unwanted func(topic string, d *gossipstate.Digest
 func (m *Budget) ExpireRejected(decide func(Request, *gossipstate.Digest), now time.Time) {
 	for _, key := range m.lackingByAge() {
 		if r, c := m.rejected[key], m.lacking[key]; r.offered && now.After(r.until) {
-			decide(Request{key, c.from}, &c.digest)
-			m.setSeen(key, c.seen) // no peer has sent it this time
+			from, _ := m.source(&c)
+			decide(Request{key, from}, &c.digest)
+			if again, lacking := m.lacking[key]; lacking { // no peer has sent it this time
+				again.sources, again.seen = c.sources, c.seen
+				m.lacking[key] = again
+			}
 		}
 	}
 	maps.DeleteFunc(m.rejected, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
 }
 
-// pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
+// pruneLacking removes the lacking copies that have arrived or expired, those that are now unwanted for another reason, and
+// those that would fit but that no running peer offers. The node is then like any other that has not received them.
 func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, now time.Time) {
 	maps.DeleteFunc(m.lacking, func(key policy.Key, c lackingCopy) bool {
 		tt := m.topic(key.Topic)
+		_, isOffered := m.source(&c)
 		switch {
 		case Covers(tt.State, &c.digest):
 			delete(m.rejected, key)
@@ -123,6 +150,9 @@ func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, n
 			delete(m.rejected, key) // its owner may be admitted again
 			return true
 		case m.isAbandoned(&c, now):
+			delete(m.rejected, key)
+			return true
+		case !isOffered && m.Fits(key.Topic, &c.digest):
 			delete(m.rejected, key)
 			return true
 		case m.node.IsMember(key.Owner) && !m.Fits(key.Topic, &c.digest):
@@ -146,12 +176,24 @@ func (m *Budget) isAbandoned(c *lackingCopy, now time.Time) bool {
 	return slices.Contains(m.node.Table.ForgetCandidates(now), owner)
 }
 
-// setSeen records when a peer last had a lacking copy.
-func (m *Budget) setSeen(key policy.Key, at time.Time) {
+// noteOffer records that peer has a lacking copy.
+func (m *Budget) noteOffer(key policy.Key, peer wire.ID, now time.Time) {
 	if c, lacking := m.lacking[key]; lacking {
-		c.seen = at
+		c.offeredBy(peer, now)
 		m.lacking[key] = c
 	}
+}
+
+// NoteNotOffered records that peer has answered a request for a copy with nothing. It reports whether the copy is lacking and the peer
+// had offered it.
+func (m *Budget) NoteNotOffered(key policy.Key, peer wire.ID) (hadOffered bool) {
+	c := m.lacking[key]
+	if !slices.Contains(c.sources, peer) {
+		return false
+	}
+	c.sources = without(c.sources, peer)
+	m.lacking[key] = c
+	return true
 }
 
 // Request is a copy to pull, and the peer that offered it.
@@ -161,18 +203,19 @@ type Request struct {
 }
 
 // TakeFitting ends the rejection of as many lacking copies as fit now, those of the longest-lived owners first, and returns
-// them. They are lacking until they have arrived.
+// those that a running peer offers. They are lacking, and are returned again, until they have arrived.
 func (m *Budget) TakeFitting() (requests []Request) {
 	free := m.Limit
 	for _, key := range m.lackingByAge() {
 		c, tt := m.lacking[key], m.topic(key.Topic)
-		if !m.rejected.has(key.Topic, key.Owner) || m.excludes(tt, &c.digest) {
+		from, isOffered := m.source(&c)
+		if !isOffered || m.excludes(tt, &c.digest) {
 			continue
 		}
 		if growth := max(0, tt.State.Growth(&c.digest)); m.footprintAgainst(tt)+growth <= free {
 			free -= growth
 			delete(m.rejected, key)
-			requests = append(requests, Request{key, c.from})
+			requests = append(requests, Request{key, from})
 		}
 	}
 	return requests
@@ -180,7 +223,7 @@ func (m *Budget) TakeFitting() (requests []Request) {
 
 // RetryChanged lets a sync request rejected copies again if the peer offers a newer version than the one that was rejected. Rumors
 // announce the size of each new version, but a node can miss them.
-func (m *Budget) RetryChanged(topic string, offered []wire.Item, now time.Time) {
+func (m *Budget) RetryChanged(topic string, peer wire.ID, offered []wire.Item, now time.Time) {
 	for _, item := range offered {
 		key := policy.Key{Topic: topic, Owner: item.Owner}
 		c, lacking := m.lacking[key]
@@ -192,7 +235,7 @@ func (m *Budget) RetryChanged(topic string, offered []wire.Item, now time.Time) 
 			c.retry = min(2*c.retry, m.rejectedFor())
 			delete(m.rejected, key)
 		}
-		c.seen = now
+		c.offeredBy(peer, now)
 		m.lacking[key] = c
 	}
 }
@@ -233,8 +276,8 @@ func (r rejectedCopies) hasTopic(topic string) bool {
 	return false
 }
 
-// FilterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered. It modifies hashes.
-func (m *Budget) FilterHashes(topic string, k *reconcile.Sketch, hashes []uint64, now time.Time) []uint64 {
+// FilterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered by peer. It modifies hashes.
+func (m *Budget) FilterHashes(topic string, peer wire.ID, k *reconcile.Sketch, hashes []uint64, now time.Time) []uint64 {
 	keys := map[uint64]policy.Key{}
 	for key, c := range m.rejected {
 		if key.Topic == topic {
@@ -246,7 +289,7 @@ func (m *Budget) FilterHashes(topic string, k *reconcile.Sketch, hashes []uint64
 		if rejected {
 			c.offered = true
 			m.rejected[keys[hash]] = c
-			m.setSeen(keys[hash], now)
+			m.noteOffer(keys[hash], peer, now)
 		}
 		return rejected
 	})
