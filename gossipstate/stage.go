@@ -217,8 +217,7 @@ func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, compl
 	if !u.More {
 		return st, true
 	}
-	// Drop a stage that is far over the owner's limits, because it can never match a digest.
-	if st.bytes <= 2*(s.limits.Bytes+s.limits.Entries*stageEntry) && len(st.entries) <= 2*s.limits.Entries {
+	if s.mayMatch(st, &u.Digest) {
 		s.open[key] = st
 		s.bytes += st.bytes
 	} else {
@@ -227,6 +226,15 @@ func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, compl
 	s.expire(now)
 	s.bound(from)
 	return st, false
+}
+
+// mayMatch reports whether st is small enough to match a digest like d. It allows for entries that later parts replace.
+func (s *stages) mayMatch(st *stage, d *Digest) bool {
+	limits := s.limits
+	if base := wire.BaseLimits(); base.Allow(d) {
+		limits = base
+	}
+	return st.bytes <= 2*(limits.Bytes+limits.Entries*stageEntry) && len(st.entries) <= 2*limits.Entries
 }
 
 // next returns a copy of st, the stage that u continues, for the peer of key. If st is nil, it returns a new stage.

@@ -220,7 +220,7 @@ func (n besieged) endure(lasts time.Duration) {
 	h.hold()
 	n.dropped(drops)
 	if n.trusted {
-		memory.limited(hostileGrowth+hostileBudget, lasts) // a trusted node admits owners much faster
+		memory.limited(hostileGrowth+hostileBudget, lasts) // a trusted node admits any number of owners at once
 		return
 	}
 	memory.limited(hostileGrowth, lasts)

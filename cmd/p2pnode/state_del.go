@@ -78,6 +78,9 @@ it is not an error if there are none. They go in one atomic write, or in several
 
 func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOptions, dryRun bool) error {
 	d, err := deleteInSteps(ctx, func(after string, limit int) (d api.DeletedKeys, err error) {
+		if limit > 0 && !a.timeout.set {
+			a.timeout = duration{d: stepTimeout, set: true}
+		}
 		err = a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) (err error) {
 			d, err = node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{
 				After: after, Limit: limit, DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout,
@@ -112,10 +115,12 @@ func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOption
 	return nil
 }
 
-// Both are guesses.
+// All are guesses.
 const (
 	// deleteStep is the number of keys in each write of a deletion that does not fit into one.
 	deleteStep = 10_000
+	// stepTimeout is the default time limit of such a write. The node is busy with the earlier ones.
+	stepTimeout = time.Minute
 	// quotaWait is how long such a deletion waits for the quota that its earlier tombstones take. They can go once the writers of the
 	// keys have withdrawn their values.
 	quotaWait = time.Minute

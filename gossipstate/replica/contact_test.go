@@ -109,7 +109,9 @@ func TestNodeThatSyncsOnlyWithACutOffNodeIsNotCurrent(t *testing.T) {
 	for _, trusted := range []bool{true, false} {
 		t.Run(fmt.Sprint("trusted=", trusted), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, trust := newCluster(t), withConfig(func(c *Config) { c.Liveness.Trusting, c.LargeState = trusted, true })
+				c, trust := newCluster(t), withConfig(func(c *Config) {
+					c.Liveness.Trusting, c.Open, c.Secret = trusted, false, "correct horse battery staple" // an open network writes off the silent
+				})
 				nodes := c.ring(5, trust)
 				time.Sleep(time.Minute) // establishes the members
 				c.isolate(nodes[1:])

@@ -72,7 +72,7 @@ func bodyTooLarge(op *huma.Operation, limit int64) *Error {
 
 // checkBody reads up to limit bytes of the body of r from in. If it is valid or empty, r.Body can afterwards be read again.
 func checkBody(api huma.API, op *huma.Operation, r *http.Request, in io.Reader, limit int64) *Error {
-	var body bytes.Buffer
+	var body chunks
 	limited := &io.LimitedReader{R: in, N: limit + 1}
 	c := bodyCheck{
 		in:      newTokenReader(io.TeeReader(limited, &body)),
@@ -89,7 +89,7 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request, in io.Reader, 
 	switch {
 	case limited.N == 0:
 		return bodyTooLarge(op, limit)
-	case body.Len() == 0: // huma knows whether the operation needs a body
+	case len(body) == 0: // huma knows whether the operation needs a body
 	case mediaErr != nil:
 		return refuse(http.StatusUnsupportedMediaType, &huma.ErrorDetail{Location: "body", Message: mediaErr.Error()})
 	case len(c.result.Errors) > 0:
@@ -99,8 +99,16 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request, in io.Reader, 
 	case err != nil:
 		return refuse(http.StatusBadRequest, &huma.ErrorDetail{Location: "body", Message: broken(err).Error()})
 	}
-	r.Body = io.NopCloser(&net.Buffers{body.Bytes()}) // it lets go of the bytes once they have been read
+	r.Body = io.NopCloser((*net.Buffers)(&body)) // it lets go of each chunk that has been read
 	return nil
+}
+
+// chunks collects what is written to it. A bytes.Buffer would take up to four times that size while it grows.
+type chunks [][]byte
+
+func (c *chunks) Write(p []byte) (int, error) {
+	*c = append(*c, bytes.Clone(p))
+	return len(p), nil
 }
 
 // bodyCheck validates one JSON document token by token.

@@ -14,7 +14,7 @@ import (
 const (
 	// Large bodies may together have 1/bodyShare of the state's budget, and at least minBodyMemory bytes. A body takes several times its
 	// size until it is stored, and the default budget is a quarter of the machine's memory.
-	bodyShare     = 2
+	bodyShare     = 3
 	minBodyMemory = 4 << 20
 	// smallBody is the number of bytes up to which a body never waits for others. It holds any single value.
 	smallBody = 128 << 10

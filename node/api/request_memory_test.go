@@ -17,13 +17,13 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 )
 
-// bodyLimit is half of the budget of smallServer.
+// bodyLimit is a third of the budget of smallServer.
 const bodyLimit = 4 << 20
 
 // smallServer returns a function that posts a body to a node with little memory. length is -1 if it is unknown.
 func smallServer(t *testing.T) func(path string, body io.Reader, length int) *httptest.ResponseRecorder {
 	cfg := node.DefaultConfig(node.ProfileLocal)
-	cfg.DataDir, cfg.Network.Listen, cfg.State.MaxMemory = t.TempDir(), []string{"/ip4/127.0.0.1/tcp/0"}, 2*bodyLimit>>20
+	cfg.DataDir, cfg.Network.Listen, cfg.State.MaxMemory = t.TempDir(), []string{"/ip4/127.0.0.1/tcp/0"}, 3*bodyLimit>>20
 	n, _, start := serveReal(t, cfg)
 	start()
 	<-n.Ready()
@@ -42,7 +42,7 @@ func txnOfSize(size int) string {
 	return `{"set":[` + repeated(`{"key":"k/#","value":"`+strings.Repeat("x", 60_000)+`"}`, size) + "]}"
 }
 
-func TestBodyBeyondHalfOfTheBudgetIsRefused(t *testing.T) {
+func TestBodyBeyondAThirdOfTheBudgetIsRefused(t *testing.T) {
 	t.Parallel()
 	post, body := smallServer(t), txnOfSize(bodyLimit+1)
 	for _, path := range []string{txnPath, "/v1/jobs"} {
