@@ -41,7 +41,6 @@ type Topic struct {
 	own        ownHistory
 	mismatches map[wire.ID]int // by owner: snapshots with a wrong root since its last update
 	formerWork formerWork
-	withheldBy wire.ID // the member that has reported contact.Withholding, or zero
 	// unrenewed is why this node's state of an earlier generation could not be signed again. Until it is, nothing else may
 	// be signed, because that would also publish the keys that the node must give up.
 	unrenewed error
@@ -99,7 +98,7 @@ func (v *View) UserTopics() []*Topic {
 
 // resetTopic replaces the state of a topic with an empty one that is not joined.
 func (h *Holder) resetTopic(name string) *Topic {
-	domain := wire.Domain{Network: h.cfg.Network, Topic: name, Large: h.cfg.Large}
+	domain := wire.Domain{Network: h.cfg.Network, Topic: name, Large: true}
 	cfg := gossipstate.DefaultConfig(domain)
 	cfg.MaxState = h.cfg.MaxMemory
 	tt := &Topic{
