@@ -13,6 +13,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
@@ -96,7 +97,7 @@ func (n *Node) CreateInvite(ctx context.Context, o InviteOptions) (invite.Token,
 		return invite.Token{}, err
 	}
 	token, err := n.admission.Create(ctx, o, addrs)
-	return token, public(err)
+	return deep.Copy(token), public(err)
 }
 
 // memberAddrs returns the addresses that each member advertises, chosen ones first.

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/discovery"
@@ -81,11 +80,11 @@ func always[T any](T) bool { return true }
 
 func TestTheApplicationSharesNoMemoryWithTheNode(t *testing.T) {
 	cfg := localConfig(t, "a")
-	key, err := MakeIdentity(cfg.IdentityPath())
-	require.NoError(t, err)
-	id, err := peer.IDFromPrivateKey(key)
-	require.NoError(t, err)
-	cfg.Network.Private, cfg.Consensus.Voters, cfg.Node.Tags = true, []string{id.String()}, map[string]string{"zone": "a"}
+	cfg.Network.Private = true
+	first := start(t, cfg)
+	require.NoError(t, first.stop())
+	id := first.Info().ID
+	cfg.Consensus.Voters, cfg.Node.Tags = []string{id.String()}, map[string]string{"zone": "a"}
 	n, ctx := start(t, cfg), deadline(t)
 
 	t.Run("the node", func(t *testing.T) {
@@ -119,7 +118,8 @@ func TestTheApplicationSharesNoMemoryWithTheNode(t *testing.T) {
 		requireUnshared(t, "Watch", firstOf(topic.Watch(ctx, "color"), isPut))
 		requireUnshared(t, "Resume", firstOf(topic.Resume(ctx, "color", before.Seq), isPut))
 		requireUnshared(t, "Export", func() ([]gossipstate.Entry, error) {
-			snapshot, err := firstOf(n.Replica().Export(ctx, replica.ExportOptions{Topic: "main"}), always)()
+			isMain := func(s *replica.Snapshot) bool { return s.Topic() == "main" }
+			snapshot, err := firstOf(n.Replica().Export(ctx, replica.ExportOptions{}), isMain)()
 			return snapshot.Entries("color"), err
 		})
 	})

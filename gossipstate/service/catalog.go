@@ -3,16 +3,18 @@
 package service
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/charset"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 )
 
-// Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. Everything that its methods
-// return is shared, and must not be modified.
+// Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. The catalogs of a running
+// node return copies, which the caller owns; see Copying.
 type Catalog struct {
 	index    uint64
 	removed  uint64 // the index at which a service last lost its last instance
@@ -22,6 +24,28 @@ type Catalog struct {
 	named    map[string]*Node // by name and by ID, in lower case
 	self     *Node
 	stale    time.Time
+	shared   *Catalog // the receiver of Copying; nil if the methods return this catalog's own memory
+}
+
+// Copying returns a catalog like c whose methods return copies. It returns nil for nil.
+func (c *Catalog) Copying() *Catalog {
+	if c == nil {
+		return nil
+	}
+	copying := *c
+	copying.shared = c.Shared()
+	return &copying
+}
+
+// Shared undoes Copying, for servers that answer many lookups. What the result's methods return must not be modified.
+func (c *Catalog) Shared() *Catalog { return cmp.Or(c.shared, c) }
+
+// export returns v, or a copy of it if c comes from Copying.
+func (c *Catalog) export[T any](v T) T {
+	if c.shared == nil {
+		return v
+	}
+	return deep.Copy(v)
 }
 
 type owner struct {
@@ -41,33 +65,40 @@ func NewCatalog(index uint64) *Catalog {
 // Index returns a number that rises with every change. The indexes of different nodes are unrelated.
 func (c *Catalog) Index() uint64 { return c.index }
 
-// Service returns the service called name, in constant time. If no node offers it, the result has no instances.
+// Service returns the service called name. If no node offers it, the result has no instances.
 func (c *Catalog) Service(name string) *Service {
-	if s := c.services[name]; s != nil {
+	switch s := c.services[name]; {
+	case s == nil:
+		return &Service{Name: name, Index: c.removed}
+	case c.shared == nil:
 		return s
+	default:
+		return newService(name, deep.Copy(s.Instances), s.Index)
 	}
-	return &Service{Name: name, Index: c.removed}
 }
 
 // Services returns the services that have instances, sorted by name.
-func (c *Catalog) Services() []*Service {
-	return slices.SortedFunc(maps.Values(c.services), func(a, b *Service) int { return strings.Compare(a.Name, b.Name) })
+func (c *Catalog) Services() (all []*Service) {
+	for _, name := range slices.Sorted(maps.Keys(c.services)) {
+		all = append(all, c.Service(name))
+	}
+	return all
 }
 
 // Nodes returns all members, sorted by ID.
-func (c *Catalog) Nodes() []*Node { return c.nodes }
+func (c *Catalog) Nodes() []*Node { return c.export(c.nodes) }
 
 // Node returns the member with the given ID or name, in any letter case, or nil. Of several with that name it prefers one that is up.
-func (c *Catalog) Node(nameOrID string) *Node { return c.named[charset.Lower(nameOrID)] }
+func (c *Catalog) Node(nameOrID string) *Node { return c.export(c.named[charset.Lower(nameOrID)]) }
 
 // Self returns the node whose view this is, or nil if no update has named it.
-func (c *Catalog) Self() *Node { return c.self }
+func (c *Catalog) Self() *Node { return c.export(c.self) }
 
 // StaleSince returns the earliest StaleSince of a stale node, or the zero time if there is none.
 func (c *Catalog) StaleSince() time.Time { return c.stale }
 
 // InstancesOn returns the instances of one node, in the order of its Update.
-func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.owners[nodeID].instances }
+func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.export(c.owners[nodeID].instances) }
 
 // Update is the state of one node. The catalog keeps its pointers, maps and slices.
 type Update struct {
@@ -82,6 +113,7 @@ type Update struct {
 // With returns the catalog after the updates, which must have distinct IDs. It returns c itself if nothing changes. Services and
 // instances that do not change keep their pointers and indexes.
 func (c *Catalog) With(updates ...Update) *Catalog {
+	c = c.Shared()
 	next := *c
 	next.index, next.owners = c.index+1, maps.Clone(c.owners)
 	d := difference{added: map[string][]*Instance{}, gone: map[*Instance]bool{}}

@@ -74,7 +74,7 @@ func (s *Server) catalog(ctx context.Context, name string) (*live.Services, *ser
 	if err != nil {
 		return nil, nil, s.failService(err, name)
 	}
-	return n.Services(), c, nil
+	return n.Services(), c.Shared(), nil
 }
 
 func (s *Server) listService(ctx context.Context, in *serviceInput) (*output[ServiceInstances], error) {
@@ -111,6 +111,7 @@ func (s *Server) watchServices(ctx context.Context, in *watchServicesInput) (fun
 
 // selectFrom returns the selected instances of one service, or for the name "" of all that the rights cover.
 func (p *ServiceParams) selectFrom(c *service.Catalog, name string, have rights) ServiceInstances {
+	c = c.Shared()
 	services := []*service.Service{c.Service(name)}
 	if name == "" {
 		services = c.Services()

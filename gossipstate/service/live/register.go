@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -49,13 +50,17 @@ func (s *Services) Register(ctx context.Context, d service.Definition) error {
 func (s *Services) Redefine(
 	ctx context.Context, id string, edit func(service.Definition) (service.Definition, error),
 ) error {
+	if edit == nil {
+		return errors.New("the edit of the definition is nil")
+	}
 	var started checkSet
 	err := s.change(ctx, func(ctx context.Context, r *registry) error {
 		old := r.own.get(id)
-		d, err := edit(s.sealer.definition(old).WithDefaults())
+		d, err := edit(deep.Copy(s.sealer.definition(old).WithDefaults()))
 		if err != nil {
 			return err
 		}
+		d = deep.Copy(d)
 		d.ID = id
 		if err := cmp.Or(d.Validate(), checkRegistered(d)); err != nil {
 			return err
@@ -173,7 +178,7 @@ func (s *Services) SetMaintenance(ctx context.Context, id string, on bool, reaso
 //
 // After an error nothing has changed: *service.FieldError, ErrTooMany, replica.ErrStopped and that of ctx.
 func (s *Services) Configure(ctx context.Context, all []service.Definition) error {
-	configured, err := byID(all)
+	configured, err := byID(deep.Copy(all))
 	if err != nil {
 		return err
 	}
@@ -214,7 +219,7 @@ func (s *Services) Own(ctx context.Context, id string) (e service.Entry, err err
 		e = r.own.entry(r.announced.amend(r.own.get(id), r.generation, time.Now()), r.generation)
 		return nil
 	})
-	return e, err
+	return deep.Copy(e), err
 }
 
 // Unpublished returns the reason why other nodes do not see this node's instances as they are, or nil. It wraps ErrNotAllowed,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -78,7 +79,7 @@ func New(r *replica.Replica, cfg Config) (*Services, error) {
 	if err != nil {
 		return nil, err
 	}
-	configured, err := byID(cfg.Configured)
+	configured, err := byID(deep.Copy(cfg.Configured))
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (s *Services) call(ctx context.Context, name string, f func(context.Context
 }
 
 func (s *Services) publish(c *service.Catalog, err error) {
-	old := s.current.Swap(&snapshot{c, err, make(chan struct{})})
+	old := s.current.Swap(&snapshot{c.Copying(), err, make(chan struct{})})
 	if close(old.replaced); c != nil {
 		s.closeSynced.Do(func() { close(s.synced) })
 	}
@@ -161,7 +162,7 @@ func (s *Services) Watch(ctx context.Context, name string) iter.Seq2[*service.Ca
 				err = s.await(ctx, now.replaced)
 				continue
 			}
-			was, is := last.Service(name), c.Service(name)
+			was, is := last.Shared().Service(name), c.Shared().Service(name)
 			changed := name == "" || last.Index() == 0 || was != is && len(was.Instances)+len(is.Instances) > 0
 			if last = c; changed && !yield(c, nil) {
 				return

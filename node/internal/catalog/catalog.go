@@ -42,6 +42,7 @@ func metrics(s *live.Services, m *feature.Metrics) {
 	var stale float64
 	c, err := s.Catalog()
 	if err == nil {
+		c = c.Shared()
 		downMetrics(c, m)
 		for _, n := range c.Nodes() {
 			for _, i := range c.InstancesOn(n.ID) {

@@ -125,6 +125,7 @@ func (h *Handler) read(w http.ResponseWriter, r *http.Request, route route) erro
 	if v.catalog, err = h.await(r.Context(), q); err != nil {
 		return unavailable(err)
 	}
+	v.catalog = v.catalog.Shared()
 	if self := v.catalog.Self(); self != nil && self.Status == "left" { // clients fail if their agent's node is missing
 		return unavailable(ErrStopping)
 	}

@@ -63,7 +63,7 @@ func (z *zone) answer(r *dns.Msg, limit int, subset uint64) *dns.EDNS0_EDE {
 		return &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeNotReady, ExtraText: err.Error()}
 	}
 	r.Authoritative = true
-	l := lookup{zone: z, view: catalog, response: r, name: q.Name, qtype: q.Qtype, limit: limit, subset: subset}
+	l := lookup{zone: z, view: catalog.Shared(), response: r, name: q.Name, qtype: q.Qtype, limit: limit, subset: subset}
 	l.resolve(labels)
 	if !catalog.StaleSince().IsZero() {
 		return &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeStaleAnswer} // without a text, which would displace records
