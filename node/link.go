@@ -8,6 +8,7 @@ import (
 	"errors"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -57,7 +58,7 @@ func (n *Node) Link(ctx context.Context, topic string) (invite.Link, error) {
 		return invite.Link{}, err
 	}
 	link, err := n.admission.Link(ctx, cmp.Or(topic, n.Topics()[0]), advertised)
-	return link, public(err)
+	return deep.Copy(link), public(err)
 }
 
 // CheckLink returns a warning with the code link-unusable or link-expires for a result of Link, or nil if nothing is known
@@ -72,4 +73,13 @@ func (n *Node) CheckLink(ctx context.Context, link invite.Link) (*Problem, error
 		Remote: n.cfg.Profile != ProfileLocal, Internet: n.cfg.Profile == ProfileWAN,
 	}
 	return (*Problem)(check.Problem(link)), nil
+}
+
+// Unpublish undoes Publish, which disconnects the topic's readers. "" selects the first topic. changed is false if the topic was
+// not published. It returns replica.ErrOpenNetwork or replica.ErrNoAuthority unless this node is an authority.
+func (n *Node) Unpublish(ctx context.Context, topic string) (changed bool, err error) {
+	topic = cmp.Or(topic, n.Topics()[0])
+	return n.replica.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+		return list.Unpublish(topic), nil
+	})
 }

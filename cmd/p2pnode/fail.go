@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"slices"
 	"syscall"
@@ -152,9 +153,13 @@ func unreachableError(e *api.UnreachableError, a *app) *node.Error {
 	hint := firstOf(a.runningTestnetHint(), a.serviceHint(where),
 		"start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API")
 	detail := "no node is running for " + where
-	switch {
+	lock, noLock := node.ReadLock(where)
+	switch isEmbedded := noLock == nil && lock.API == "" && a.namedAPI() == ""; {
 	case e.Stale():
 		detail = fmt.Sprintf("no node answers at %s: the socket was left behind by a node that is no longer running", e.Addr)
+	case isEmbedded && errors.Is(e.Err, fs.ErrNotExist):
+		detail = fmt.Sprintf("%s was last opened by pid %d, which serves no API there", where, lock.PID)
+		hint = "if that is a Go program with an embedded node, let it call api.Start"
 	case errors.As(e.Err, new(*net.DNSError)):
 		detail, hint = fmt.Sprintf("the host in %s cannot be found: %v", e.Addr, e.Err), "check the host name and this machine's DNS configuration"
 	case errno.Is(e.Err, syscall.EACCES):
