@@ -18,7 +18,7 @@ import (
 func (n *faultNet) launch(t *testing.T, host int, profile string, flags ...string) {
 	t.Helper()
 	pn := &n.plan.Nodes[host]
-	onHost := nodeOn(n.lab, host)
+	onHost := openNodeOn(n.lab, host)
 	_, err := n.l.spawnBy(onHost, *pn, nil, append(flags, "--profile", profile)...)
 	require.NoError(t, err)
 	require.NoError(t, n.l.save(n.plan))

@@ -57,15 +57,16 @@ func upLab(t testing.TB, hosts *lab.Lab, flags func(host int) []string) labNet {
 	return n
 }
 
-// nodeOn returns a function that starts a node on a host. The hosts have public addresses, so a node of the profile wan accepts
-// anyone, unless it has the flag --open=false. All others share a secret, which makes their network a trusted one.
-func nodeOn(hosts *lab.Lab, host int) func(*exec.Cmd) error {
+// openNodeOn returns a function that starts a node on a host. The hosts have public addresses, so the node accepts anyone, unless
+// it has the flag --open=false.
+func openNodeOn(hosts *lab.Lab, host int) func(*exec.Cmd) error {
+	return nodeOn(hosts, host, "P2PNODE_NETWORK_OPEN=true")
+}
+
+// nodeOn returns a function that starts a node on a host, with one more environment variable.
+func nodeOn(hosts *lab.Lab, host int, variable string) func(*exec.Cmd) error {
 	return func(cmd *exec.Cmd) error {
-		admits := "P2PNODE_NETWORK_SECRET=the nodes of one lab"
-		if slices.Contains(cmd.Args, node.ProfileWAN) {
-			admits = "P2PNODE_NETWORK_OPEN=true"
-		}
-		cmd.Env = append(cmd.Environ(), admits)
+		cmd.Env = append(cmd.Environ(), variable)
 		return hosts.Start(host, cmd)
 	}
 }
@@ -134,7 +135,11 @@ func (n labNet) spawn(p plan, i int) (*child, error) {
 	if i > 0 {
 		bootstrap = n.addrs(p, 0)
 	}
-	return n.l.spawnBy(nodeOn(n.lab, i), p.Nodes[i], bootstrap, n.flags(i)...)
+	onHost := openNodeOn(n.lab, i)
+	if slices.Contains(n.flags(i), node.ProfileLAN) { // those tests are about a trusted network
+		onHost = nodeOn(n.lab, i, "P2PNODE_NETWORK_SECRET=the nodes of one lab")
+	}
+	return n.l.spawnBy(onHost, p.Nodes[i], bootstrap, n.flags(i)...)
 }
 
 // addrs returns the QUIC and TCP addresses of node i.

@@ -46,7 +46,7 @@ func (n *faultNet) start(t *testing.T, host int, bootstrap []string, flags ...st
 
 func (n *faultNet) spawn(t *testing.T, host int, bootstrap []string, flags ...string) *child {
 	t.Helper()
-	onHost := nodeOn(n.lab, host)
+	onHost := openNodeOn(n.lab, host)
 	c, err := n.l.spawnBy(onHost, n.plan.Nodes[host], bootstrap, append(flags, "--profile", "wan")...)
 	require.NoError(t, err)
 	return c
