@@ -246,6 +246,9 @@ func (n testNet) reasons() map[reason]int {
 			if !strings.Contains(c.Name, "dropped") && !strings.Contains(c.Name, "refused") && !strings.Contains(c.Name, "rejected") {
 				continue
 			}
+			if c.Name == "p2pnode_log_lines_dropped_total" {
+				continue // it counts no input of a peer, and has only one cause
+			}
 			require.NotEmpty(n.t, c.Labels["reason"], "%s counts without a reason", c.Name)
 			sum[reason{c.Name, c.Labels["reason"]}] += int(c.Value)
 		}

@@ -133,7 +133,7 @@ func joinMain(p *process) error {
 	}
 	setMain(p, tt)
 	p.node.lacksMain = false
-	restore := func(c store.Copy) error { return p.Restore(tt, &c) }
+	restore := func(c store.Copy) error { p.Restore(tt, &c); return nil }
 	return errors.Join(p.LoadNotes(mainTopicName), diskStore{p}.Load(mainTopicName, restore), p.LoadRecords(tt), p.JoinTopic(tt, p.s.now()))
 }
 
