@@ -39,6 +39,7 @@ type Written struct {
 type WriteOptions struct {
 	ContentType string
 	TTL         time.Duration      // 0 for no expiry, otherwise at least 1 s
+	Expires     time.Time          // if not zero, the time of expiry by this node's clock, instead of TTL
 	IfClock     *gossipstate.Clock // if set, the key's local clock must equal it (0 means absent), or the write fails with ConflictError
 	IfWrite     uint64             // if not 0, the Value.WriteID of the key's local value must equal it, likewise
 }

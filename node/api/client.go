@@ -200,6 +200,7 @@ func (c *Client) Prove(ctx context.Context, key, owner string) (Proof, error) {
 type WriteOptions struct {
 	ContentType string        // Set only; "": text/plain for printable UTF-8, else application/octet-stream
 	TTL         time.Duration // Set only; at least 1 s, or 0 for no expiry
+	Expires     time.Time     // Set only; if not zero, the time of expiry. Not together with TTL
 	IfVersion   *uint64       // write only if the key is at this version (0: absent); else the code is version-conflict
 	IfMatch     string        // likewise, only if the key holds the write with this Value.ETag; "": any. Not together with IfVersion
 	Wait        string        // a number or "all": return once that many other live holders of the topic have the write; "": do not wait
@@ -218,6 +219,9 @@ func (c *Client) Delete(ctx context.Context, key string, o WriteOptions) (Writte
 
 func (c *Client) write(ctx context.Context, method, key string, value []byte, o WriteOptions) (Written, error) {
 	query := c.params("ttl", durationParam(o.TTL), "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	if !o.Expires.IsZero() {
+		query.Set("expires", o.Expires.Format(time.RFC3339Nano))
+	}
 	req, err := c.request(ctx, method, keyPath(stateKeys, key), query, value)
 	if err != nil {
 		return Written{}, err

@@ -310,8 +310,9 @@ type WriteParams struct {
 
 type setInput struct {
 	WriteParams
-	ContentType string `header:"Content-Type" maxLength:"255" doc:"stored with the value; if absent or the form type that curl -d sends: text/plain for printable UTF-8, else application/octet-stream"`
-	TTL         string `query:"ttl" maxLength:"16" doc:"time to live, at least 1s, such as 90m; default: no expiry"`
+	ContentType string    `header:"Content-Type" maxLength:"255" doc:"stored with the value; if absent or the form type that curl -d sends: text/plain for printable UTF-8, else application/octet-stream"`
+	TTL         string    `query:"ttl" maxLength:"16" doc:"time to live, at least 1s, such as 90m; default: no expiry"`
+	Expires     time.Time `query:"expires" doc:"time of expiry in RFC 3339, instead of ttl; an entry's expires keeps that entry's expiry"`
 	RawBody     []byte
 }
 
@@ -321,8 +322,11 @@ type writtenOutput struct {
 }
 
 func (s *Server) set(ctx context.Context, in *setInput) (*writtenOutput, error) {
-	o := replica.WriteOptions{ContentType: contentType(in.ContentType, in.RawBody)}
+	o := replica.WriteOptions{ContentType: contentType(in.ContentType, in.RawBody), Expires: in.Expires}
 	if in.TTL != "" {
+		if !in.Expires.IsZero() {
+			return nil, invalid("query.ttl", in.TTL, "cannot be combined with expires")
+		}
 		ttl, err := input.Duration(in.TTL)
 		if err != nil || ttl < time.Second {
 			return nil, invalid("query.ttl", in.TTL, "is not a duration of at least 1s, such as 90m")

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
@@ -31,10 +30,7 @@ func writeKey(ctx context.Context, c *api.Client, a action) (*api.Value, error) 
 	if a.Name == "delete" {
 		w, err = c.Delete(ctx, a.Key, o)
 	} else {
-		o.ContentType = a.ContentType
-		if !a.Expires.IsZero() {
-			o.TTL = max(time.Until(a.Expires.Time).Round(time.Millisecond), time.Second)
-		}
+		o.ContentType, o.Expires = a.ContentType, a.Expires.Time
 		w, err = c.Set(ctx, a.Key, a.Data, o)
 	}
 	if hasCode(err, node.CodeVersionConflict) {
