@@ -89,8 +89,8 @@ func (a *access) require(next http.Handler) http.Handler {
 	})
 }
 
-// guard sets the security headers. It refuses unknown host names, which DNS rebinding would produce, and requests by pages of other
-// origins.
+// guard sets the security headers. It refuses unknown host names, which DNS rebinding would produce, requests by pages of other
+// origins, and conditions that no route checks.
 func guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -107,8 +107,18 @@ func guard(next http.Handler) http.Handler {
 			writeJSON(w, http.StatusMisdirectedRequest, failure{"The Host header is not a name of this dashboard.", "Use 127.0.0.1 or localhost."})
 		case origin != "" && origin != "http://"+r.Host, !link && site != "" && site != "same-origin" && site != "none":
 			writeJSON(w, http.StatusForbidden, failure{Detail: "Cross-origin requests are not allowed."})
+		case isConditionalChange(r):
+			writeJSON(w, http.StatusBadRequest, failure{"If-Match and If-None-Match are not supported.", "Use the node's HTTP API."})
 		default:
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// isConditionalChange reports whether r asks for a change under a condition. Ignoring the condition would turn it into a true one.
+func isConditionalChange(r *http.Request) bool {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return false
+	}
+	return r.Header["If-Match"] != nil || r.Header["If-None-Match"] != nil
 }

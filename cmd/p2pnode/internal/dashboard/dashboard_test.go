@@ -110,6 +110,22 @@ func TestActionsAreRefused(t *testing.T) {
 	}
 }
 
+func TestAChangeWithAConditionIsRefused(t *testing.T) {
+	s := New(Config{Write: true})
+	token, login := signIn(t, s, "127.0.0.1:4750"), `{"code":"`+s.access.newCode(time.Now().Add(time.Hour))+`"}`
+	for _, header := range []string{"If-Match", "If-None-Match"} {
+		for _, condition := range []string{"", "*", `"1"`, `"1", "2"`} {
+			for path, body := range map[string]string{"login": login, "actions" + token: `{"action":"set","key":"k"}`} {
+				w := call(s, "POST", "/ui/api/"+path, body, header, condition)
+				assert.Equal(t, http.StatusBadRequest, w.Code)
+				assert.Contains(t, w.Body.String(), header)
+			}
+		}
+	}
+	assert.Equal(t, http.StatusOK, call(s, "POST", "/ui/api/login", login).Code, "the code is still unused")
+	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/", "", "If-None-Match", `"1"`).Code)
+}
+
 func TestSimulationsAreBounded(t *testing.T) {
 	const valid = "model=push&nodes=10&fanout=3&interval=200&latency=50&loss=10&failed=0"
 	for change, want := range map[string]string{
