@@ -96,7 +96,8 @@ func (r Report) summary() string {
 	case up == 0:
 		return fmt.Sprintf("testnet %q: none of %d nodes up", r.Name, len(r.Nodes))
 	default:
-		return fmt.Sprintf("testnet %q: %d of %d nodes up, %d of %d agree (digest %s)", r.Name, up, len(r.Nodes), most.Agrees, up, digest)
+		return fmt.Sprintf("testnet %q: %d of %d nodes up, %d of %d agree on all topics and on the members (digest %s)",
+			r.Name, up, len(r.Nodes), most.Agrees, up, digest)
 	}
 }
 

@@ -63,7 +63,7 @@ stop  p2pnode testnet down --name lab
 }
 
 func TestStatusReportAsText(t *testing.T) {
-	require.Equal(t, `testnet "default": 2 of 3 nodes up, 2 of 2 agree (digest f40a…0010)
+	require.Equal(t, `testnet "default": 2 of 3 nodes up, 2 of 2 agree on all topics and on the members (digest f40a…0010)
 NODE  ID         STATE   PID   ALIVE  AGREES  DIGEST
 n1    12D3…979C  up      4101  2/3    2       f40a…0010
 n2    12D3…GLUd  up      4102  2/3    2       f40a…0010
