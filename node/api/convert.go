@@ -291,7 +291,7 @@ func changeOf(e replica.Event) Change {
 func digestOf(d replica.Digest) Digest {
 	return Digest{
 		Topic: d.Topic, Digest: hex.EncodeToString(d.Fingerprint[:]), Owners: d.Owners, Keys: d.Keys,
-		Tombstones: d.Tombstones, Bytes: d.Bytes,
+		Tombstones: d.Tombstones, Bytes: d.Bytes, Disputed: d.Disputed,
 	}
 }
 

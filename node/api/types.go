@@ -338,6 +338,7 @@ type Digest struct {
 	Keys       int    `json:"keys"`
 	Tombstones int    `json:"tombstones"`
 	Bytes      int    `json:"bytes"`
+	Disputed   bool   `json:"disputed,omitempty" doc:"the node is still checking which of two writes counts, and may show other values than its digest implies"`
 }
 
 // Agreement is one member's response to a digest query.

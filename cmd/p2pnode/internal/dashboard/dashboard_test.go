@@ -126,6 +126,21 @@ func TestAChangeWithAConditionIsRefused(t *testing.T) {
 	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/", "", "If-None-Match", `"1"`).Code)
 }
 
+func TestOnlyNodesThatShowTheSameValuesAgree(t *testing.T) {
+	same := api.Digest{Digest: "a"}
+	assert.ElementsMatch(t, [][]string{{"1", "2"}, {"other"}, {"disputed"}, {"paused"}, {"silent"}}, groupsOf([]process{
+		{ID: "1", State: "up", digest: same},
+		{ID: "2", State: "up", digest: same},
+		{ID: "other", State: "up", digest: api.Digest{Digest: "b"}},
+		{ID: "disputed", State: "up", digest: api.Digest{Digest: "a", Disputed: true}},
+		{ID: "without the topic", State: "up"},
+		{ID: "paused", State: "paused"},
+		{ID: "silent", State: "silent"},
+		{ID: "killed", State: "killed"},
+		{ID: "left", State: "left"},
+	}))
+}
+
 func TestSimulationsAreBounded(t *testing.T) {
 	const valid = "model=push&nodes=10&fanout=3&interval=200&latency=50&loss=10&failed=0"
 	for change, want := range map[string]string{

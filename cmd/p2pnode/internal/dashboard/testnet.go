@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
 )
@@ -39,10 +40,10 @@ type faults struct {
 type process struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`
-	State string `json:"state"` // up, silent, paused or killed
+	State string `json:"state"` // up, silent, paused, killed or left
 	Links []link `json:"links"`
 
-	digest string // "" unless it is up
+	digest api.Digest // zero unless it is up and holds the topic
 }
 
 // link is a connection to a peer.
@@ -73,13 +74,11 @@ func (f *feed) pollTestnet(ctx context.Context) {
 		probes.SetLimit(probesAtOnce)
 		for i, n := range nodes {
 			p := &net.Nodes[i]
-			*p = process{Name: n.Name, ID: n.ID, State: string(n.State), Links: []link{}}
+			*p = process{Name: n.Name, ID: n.ID, State: stateOf(n), Links: []link{}}
 			if clients[n.Name] == nil {
 				clients[n.Name] = f.follow(ctx, n.Name)
 			}
-			if slices.Contains(active.Paused, n.Name) {
-				p.State = "paused"
-			} else if c := clients[n.Name]; c != nil && n.State == testnet.StateSilent {
+			if c := clients[n.Name]; c != nil && p.State == "silent" {
 				probes.Go(func() error { return p.probe(ctx, c) })
 			}
 		}
@@ -87,6 +86,20 @@ func (f *feed) pollTestnet(ctx context.Context) {
 		f.send(ctx, "testnet", net)
 		f.send(ctx, "agreement", agreement{Began: millis(began), At: millis(time.Now()), Groups: groupsOf(net.Nodes)})
 	})
+}
+
+// stateOf returns the state of a node that has not been probed yet.
+func stateOf(n testnet.Node) string {
+	switch {
+	case n.Paused:
+		return "paused"
+	case n.State != testnet.StateKilled:
+		return "silent"
+	}
+	if lock, _ := node.ReadLock(n.Home); lock.API != "" { // a node that stops cleanly empties this file
+		return "killed"
+	}
+	return "left"
 }
 
 // follow watches a node's state until ctx ends, and returns its client. It returns nil if the node no longer exists.
@@ -106,28 +119,29 @@ func (p *process) probe(ctx context.Context, c *api.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	digest, err := c.Digest(ctx)
-	if err != nil {
+	if err != nil && !hasCode(err, node.CodeUnknownTopic) {
 		return err
 	}
 	peers, err := c.PeersWithoutPing(ctx)
 	if err != nil {
 		return err
 	}
-	p.State, p.digest = string(testnet.StateUp), digest.Digest
+	p.State, p.digest = "up", digest
 	for _, peer := range peers {
 		p.Links = append(p.Links, link{peer.ID, peer.Path, peer.Mesh})
 	}
 	return nil
 }
 
-// groupsOf groups the running nodes by their digests.
+// groupsOf groups the running nodes that hold the topic by their digests. A node whose values are not known is a group of its own.
 func groupsOf(nodes []process) [][]string {
 	groups, byDigest := [][]string{}, map[string][]string{}
 	for _, p := range nodes {
-		if p.digest != "" {
-			byDigest[p.digest] = append(byDigest[p.digest], p.ID)
-		} else if p.State != string(testnet.StateKilled) {
+		switch digest := p.digest.Digest; {
+		case p.State == "silent", p.State == "paused", p.digest.Disputed:
 			groups = append(groups, []string{p.ID})
+		case digest != "":
+			byDigest[digest] = append(byDigest[digest], p.ID)
 		}
 	}
 	for _, digest := range slices.Sorted(maps.Keys(byDigest)) {

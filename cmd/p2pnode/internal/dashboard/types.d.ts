@@ -37,7 +37,7 @@ interface Miner {
   node: string, state: string, chain: string, height: number, rate: number, workers: number, accepted: number, stale: number, rejected: number
   jobs?: string[]
 }
-interface Ring { name: string, partitions: number, members: { id: string, state: string, health: string, zone: string, partitions: number }[] }
+interface Ring { name: string, replicas: number, partitions: number, members: { id: string, state: string, health: string, zone: string, partitions: number }[] }
 interface ServiceInstance {
   name: string, id: string, node: string, address: string, port: number, tags: string[], status: string, output?: string, reason?: string
 }
@@ -63,7 +63,7 @@ interface Entry {
   shared: boolean, folder?: boolean, replaced_by?: Entry
 }
 type OpenKey = Pick<Entry, 'key' | 'owner' | 'shared'>
-interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string }
+interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string, alike?: string[] }
 interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> { value: string | null, text?: string, content_type: string, author?: string, current: boolean }
 interface Versions { items?: Version[], cut?: boolean, cause?: string, error?: Failure }
 interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string, old?: Entry, winner?: Entry }

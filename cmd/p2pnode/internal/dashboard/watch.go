@@ -153,7 +153,7 @@ func compare(ctx context.Context, c *api.Client) (agreement, error) {
 			return agreement{}, err
 		}
 		for _, m := range answers.Members {
-			add(m.ID, m.Digest != nil && m.Behind == 0)
+			add(m.ID, m.Digest != nil && m.Behind == 0 && !answers.Disputed)
 		}
 	}
 	a.At = millis(time.Now())

@@ -33,7 +33,7 @@ describe('the dashboard', { skip }, () => {
     const ten = Array.from({ length: 10 }, (_, i) => `${i}`)
     responses['/v1/jobs'] = { items: ten.map((id) => ({ id, name: `job-${id}`, state: id < 8 ? 'running' : 'done', done: '1', total: '9', submitter: 'peer-1', found })) }
     responses['/v1/rings'] = { items: ten.map((id) => ({ name: `ring-${id}` })) }
-    for (const id of ten) responses[`/v1/rings/ring-${id}`] = { name: `ring-${id}`, partitions: 1, members: [{ id: 'peer-1', health: 'up', partitions: 1 }] }
+    for (const id of ten) responses[`/v1/rings/ring-${id}`] = { name: `ring-${id}`, replicas: 1, partitions: 1, members: [{ id: 'peer-1', health: 'up', partitions: 1 }] }
     const mock = await lab.dashboard('--api', await lab.mockNode('long', responses)), other = await lab.open(mock)
     await shows(other, '#jobs .job', /found 5 results.*4714\s*00f4/s)
     for (const [list, few, row] of [['jobs', 6, '.job'], ['rings', 8, 'tbody tr']]) {

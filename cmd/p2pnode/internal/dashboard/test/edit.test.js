@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, fleet, Lab, press, setKey, shows, skip } from './helpers.js'
+import { eventually, fleet, holdBack, Lab, press, setKey, shows, skip } from './helpers.js'
 
 describe('edits and clicks', { skip }, () => {
   const lab = new Lab()
@@ -142,6 +142,47 @@ describe('edits and clicks', { skip }, () => {
     await holds('slow', 'sent')
     await press(page, 'Save')
     await holds('slow', 'sent, and more')
+  })
+
+  test('keeps the expiry time of a key that is saved while its node is paused', async () => {
+    await write('set expiring 1 --ttl 10h')
+    const { expires } = await entry('expiring'), page = await edit('expiring', '2')
+    await lab.cli('testnet pause n1')
+    await press(page, 'Save')
+    await shows(page, 'dialog [role=status]', 'Waiting')
+    await lab.cli('testnet resume n1')
+    await holds('expiring', '2')
+    assert.equal((await entry('expiring')).expires, expires)
+  })
+
+  test('never shows the old value after a save', async () => {
+    await write('set saved old')
+    const page = await edit('saved', 'new')
+    const shown = await page.evaluateHandle(() => {
+      const values = new Set(), note = () => document.querySelectorAll('#whole-value').forEach((e) => values.add(e.textContent))
+      new MutationObserver(note).observe(document.body, { subtree: true, childList: true, characterData: true })
+      return values
+    })
+    await press(page, 'Save')
+    await shows(page, '#whole-value', 'new')
+    assert.deepEqual(await shown.evaluate((values) => [...values]), ['new'])
+  })
+
+  test('writes once, without an error, after a double click on Set', async () => {
+    const page = await open(), release = await holdBack(page, 'actions'), actions = []
+    page.on('request', (request) => request.url().includes('/actions') && actions.push(request.postDataJSON().action))
+    await page.getByLabel('Key', { exact: true }).fill('twice')
+    await page.getByRole('button', { name: 'Set on n1' }).dblclick()
+    await page.keyboard.press('Enter')
+    await shows(page, '#waiting', 'set twice')
+    release()
+    await page.locator('#waiting').waitFor({ state: 'detached' })
+    await page.mouse.down({ clickCount: 2 }) // a second click that comes after the answer
+    await page.mouse.up({ clickCount: 2 })
+    assert.equal(await page.locator('[role=alert]').count(), 0)
+    await press(page, 'Heal')
+    await eventually(() => assert.deepEqual(actions, ['set', 'heal']))
+    assert.equal((await entry('twice')).version, '1')
   })
 
   test('keeps the node, the folder and the open key in the URL', async () => {

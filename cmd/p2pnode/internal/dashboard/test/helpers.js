@@ -188,3 +188,10 @@ export async function setKey(page, key, value) {
   await page.getByLabel('Value', { exact: true }).fill(value)
   await page.keyboard.press('Enter')
 }
+
+/** Holds back a page's requests to a route of the dashboard, until the function that it returns is called. */
+export async function holdBack(page, name) {
+  const { promise, resolve } = Promise.withResolvers()
+  await page.route((url) => url.pathname === `/ui/api/${name}`, (route) => promise.then(() => route.continue()))
+  return resolve
+}

@@ -67,3 +67,26 @@ test('a later version replaces a write without a conflict', () => {
   spread.applied(change('a', 3000, { version: '2', old: change() }))
   assert.deepEqual([write.successor.lost, write.successor.entry.version], [false, '2'])
 })
+
+test('equal digests do not credit a write that was replaced or has expired', () => {
+  for (const end of [{ version: '2', kind: 'put' }, { cause: 'expired', kind: 'del' }, { cause: 'withdrawn', kind: 'del' }]) {
+    const { spread, write } = tracked()
+    spread.applied(change('a', 3000, { ...end, old: change() }))
+    spread.compared({ began: 4000, at: 4100, groups: [['a', 'b', 'c', 'd', 'added']] })
+    assert.deepEqual([write.arrivals.size, write.late.size, write.of, spread.knowsAllArrivals(write)], [2, 0, 4, true])
+  }
+})
+
+test('after skipped changes, the arrivals of a write are a lower bound', () => {
+  const { spread, write } = tracked()
+  spread.skipped()
+  spread.compared({ began: 4000, at: 4100, groups: [['a', 'b', 'c', 'd']] })
+  assert.deepEqual([write.arrivals.size, spread.knowsAllArrivals(write)], [2, false])
+})
+
+test('outside a testnet, the arrivals of a replaced write are a lower bound', () => {
+  const spread = new Spread(false)
+  spread.applied(change('a', 1000))
+  spread.applied(change('a', 1001, { version: '2', old: change() }))
+  assert.deepEqual([...spread.writes.values()].map((write) => spread.knowsAllArrivals(write)), [false, true])
+})

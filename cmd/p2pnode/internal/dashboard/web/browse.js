@@ -1,25 +1,29 @@
 // Loads the page of keys and the open key, and loads them again when the node's state changes.
 
 import { request } from './server.js'
-import { state, update } from './store.js'
+import { alike, state, update } from './store.js'
 
 /**
  * Returns a function that keeps one response current. It has at most one request in progress.
+ *
+ * A response is stored with the nodes that agreed before it was requested. A later comparison says nothing about it: nodes may have come
+ * to agree because its values were replaced.
  * @template {{error?: Failure}} T
- * @param {(value: T | {error: Failure}) => void} store
+ * @param {(value: T | {error: Failure}, alike: string[]) => void} store
  */
 function loader(store) {
   let wanted = '', loaded = '', failed = false
   /** @type {AbortController | null} */
   let running = null
-  const version = () => JSON.stringify(failed ? state.view?.at : state.view?.digest) // after a failure, each poll is a reason to try again
-  return async (/** @type {string} */ path) => {
-    if (path === wanted && (running || loaded === version())) return
+  // After a failure, each poll is a reason to try again.
+  const version = () => JSON.stringify(failed ? state.view?.at : [state.view?.digest, alike()])
+  return async (/** @type {string} */ path, /** @type {boolean} */ outdated) => {
+    if (!outdated && path === wanted && (running || loaded === version())) return
     running?.abort()
     running = null
     wanted = path
     if (!path) return
-    const { signal } = running = new AbortController()
+    const { signal } = running = new AbortController(), agreed = alike()
     failed = false
     loaded = version()
     /** @type {{value: T, failure?: undefined} | {value?: undefined, failure: Failure}} */
@@ -28,7 +32,7 @@ function loader(store) {
     running = null
     failed = !value || Boolean(value.error)
     if (failed) loaded = version()
-    store(value ?? { error: /** @type {Failure} */ (failure) })
+    store(value ?? { error: /** @type {Failure} */ (failure) }, agreed)
   }
 }
 
@@ -40,14 +44,17 @@ export function keysPath() {
   })}`
 }
 
-const loadKeys = loader((/** @type {Keys} */ keys) => update({ keys: { ...keys, path: keysPath() } }))
+const loadKeys = loader((/** @type {Keys} */ keys, agreed) => update({ keys: { ...keys, alike: agreed, path: keysPath() } }))
 const loadVersions = loader((/** @type {Versions} */ versions) => update({ versions }))
 
-/** Requests whatever is missing or out of date. It is called after every change of the page's state. */
-export function refreshKeys() {
+/**
+ * Requests whatever is missing or out of date. It is called after every change of the page's state.
+ * @param {boolean} [outdated] the node's state has changed, although no poll may have shown that yet
+ */
+export function refreshKeys(outdated = false) {
   const { view, query, opened } = state
-  loadKeys(view ? keysPath() : '')
-  loadVersions(opened ? `key?${new URLSearchParams({ ...query, key: opened.key, owner: opened.shared ? '' : opened.owner })}` : '')
+  const key = opened && new URLSearchParams({ ...query, key: opened.key, owner: opened.shared ? '' : opened.owner })
+  return Promise.all([loadKeys(view ? keysPath() : '', outdated), loadVersions(key ? `key?${key}` : '', outdated)])
 }
 
 /**

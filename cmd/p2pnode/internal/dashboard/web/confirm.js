@@ -4,7 +4,7 @@ import { facts, preview, replacing } from './entry.js'
 import { attempt, report } from './server.js'
 import { state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
-import { Dialog, field, html, Refusal, Waiting } from './widgets.js'
+import { Dialog, field, html, isRepeated, Refusal, Waiting } from './widgets.js'
 
 /** @typedef {{question: Question}} ConfirmProps */
 /** @typedef {{busy: boolean, failure?: Failure, replaced?: Entry | Version, warned: boolean}} ConfirmState */
@@ -16,7 +16,7 @@ class Confirm extends Component {
 
   /** @param {MouseEvent} event */
   async confirm(event) {
-    if (event.detail > 1 || this.state.busy) return // the double click that opened the dialog must not also confirm it
+    if (isRepeated(event) || this.state.busy) return
     const { action, fields, subject } = this.props.question, dialog = field(event).closest('dialog')
     this.setState({ busy: true })
     const { failure } = await attempt(action, { ...fields, ...replacing(this.state.replaced) })

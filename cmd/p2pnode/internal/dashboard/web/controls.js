@@ -4,13 +4,14 @@ import { duration, percent } from './format.js'
 import { act, attemptVisibly, report } from './server.js'
 import { state, update } from './store.js'
 import { fromEditor } from './value.js'
-import { Action, Dialog, html, Picker } from './widgets.js'
+import { Action, Dialog, html, isRepeated, Picker } from './widgets.js'
 
 const DELAYS = [0, 10, 50, 100, 250, 500] // milliseconds
 const LOSSES = [0, 1, 5, 10, 25, 50] // percent
 
 let partitioning = false
-let setting = '' // the label of the form's write, while it is in progress
+/** @type {{label: string, text: string} | null} the form's write, while it is in progress */
+let setting = null
 
 /** @param {SubmitEvent} event */
 function formData(event) {
@@ -24,13 +25,15 @@ function formData(event) {
  * @param {string} text
  */
 async function setKey(key, text) {
+  const { node } = state.query, label = `set ${key}${node && ` on ${node}`}`
+  if (setting?.label === label && setting.text === text) return // the same write is on its way
   // Requests that wait for a paused node would soon use up the browser's connections, and then Resume would wait too.
-  if (setting) return report(`set ${key}`, { detail: `it was not sent, because the page is still waiting to ${setting}.`, hint: 'Try again afterwards.' })
-  const { node } = state.query, label = setting = `set ${key}${node && ` on ${node}`}`
+  if (setting) return report(`set ${key}`, { detail: `it was not sent, because the page is still waiting to ${setting.label}.`, hint: 'Try again afterwards.' })
+  setting = { label, text }
   const fields = { ...state.query, key, data: fromEditor({ form: 'lf', text }) }
   update({ pinned: '' })
   const failure = await attemptVisibly(label, 'set', fields)
-  setting = ''
+  setting = null
   if (!failure) return
   if (!failure.current) return report(label, failure)
   if (document.querySelector('dialog')) return report(label, { detail: 'the key exists.' }) // a late question must not get another one's click
@@ -50,7 +53,8 @@ function SetKey() {
   return html`<form class="group set" aria-label="Set a key" onSubmit=${submit}>
     <input name="key" aria-label="Key" placeholder="key" required autocomplete="off" autocapitalize="off" spellcheck=${false} />
     <input name="value" aria-label="Value" placeholder="value" autocomplete="off" autocapitalize="off" spellcheck=${false} />
-    <button class="primary">Set${state.network && ` on ${state.query.node}`}</button>
+    <button class="primary" onClick=${(/** @type {MouseEvent} */ e) => isRepeated(e) && e.preventDefault()}>
+      Set${state.network && ` on ${state.query.node}`}</button>
   </form>`
 }
 

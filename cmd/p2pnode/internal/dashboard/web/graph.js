@@ -1,8 +1,8 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
 import { count, duration } from './format.js'
-import { hasLost, inOrder } from './spread.js'
-import { currentTopic, shownWrite, state, update } from './store.js'
+import { hasLost, inOrder, isCurrent } from './spread.js'
+import { currentTopic, hasEnded, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
 import { Drawing, html, look, Panel, Picker } from './widgets.js'
 
@@ -35,11 +35,11 @@ function edges(side) {
   const { network, view, unreachable, agreement } = state, topic = currentTopic()
   if (unreachable && !(network && agreement)) return [] // no node reports them
   const ends = network?.nodes ?? (view ? [{ id: view.status.node.id, links: view.peers }] : [])
-  const killed = new Set(state.nodes.filter((n) => n.status === 'killed').map((n) => n.id)) // its peers notice only later
+  const ended = new Set(state.nodes.filter((n) => hasEnded(n.process)).map((n) => n.id)) // its peers notice only later
   /** @type {Map<string, Edge>} */
   const all = new Map()
   for (const { id, links } of ends) {
-    for (const link of links.filter((l) => side.has(l.id) && side.has(id) && !killed.has(l.id))) {
+    for (const link of links.filter((l) => side.has(l.id) && side.has(id) && !ended.has(l.id))) {
       const [source, target] = [id, link.id].sort()
       const kind = side.get(id) !== side.get(link.id) ? 'cut' : link.path === 'relay' ? 'relay' : link.mesh?.includes(topic) ? 'mesh' : 'direct'
       if (kind !== 'direct' || !all.has(source + target)) all.set(source + target, { source, target, kind })
@@ -112,18 +112,26 @@ class Layout {
 }
 
 /**
+ * Reports whether the page would know if a write had reached a node. It does not ask a member that has joined a testnet from outside.
+ * @param {NodeRow} row
+ * @param {import('./spread.js').Write} write
+ */
+const isMeasured = ({ id, process }, write) => state.spread.knowsAllArrivals(write) && (Boolean(process) || state.spread.live.includes(id))
+
+/**
  * Draws one node around the origin.
  * @param {NodeRow} row
  * @param {number} r its radius
  * @param {{key: string, delay: number, text: string} | undefined} arrival of the shown write
+ * @param {boolean} unmeasured the node may have the shown write, although there is no arrival
  */
-function glyph(row, r, arrival) {
+function glyph(row, r, arrival, unmeasured) {
   const { name, status, member } = row
   const [tone, symbol] = look(status), labelled = state.nodes.length <= MAX_LABELS
   const phi = status === 'alive' || status === 'suspect' ? Math.min((member?.phi ?? 0) / SUSPECT_PHI, 1) : 0
   const size = member?.self && !labelled ? r + 3 : r
   return html`
-    <title>${name}: ${status}</title>
+    <title>${name}: ${status}${unmeasured && '; the arrival of the write is not measured'}</title>
     ${behindNAT(row) && html`<circle class="nat" r=${size + (labelled ? 8 : 3)} />`}
     <circle class="disc ${tone} ${member?.self ? 'self' : ''}" r=${size} />
     ${arrival && html`<g key=${arrival.key} class="arrival" style=${{ '--delay': `${arrival.delay}ms` }}>
@@ -131,6 +139,7 @@ function glyph(row, r, arrival) {
       <circle class="has ${tone}" r=${size} />
       ${labelled && html`<text class="after" y=${r + 17}>${arrival.text}</text>`}
     </g>`}
+    ${unmeasured && labelled && html`<text class="after unmeasured" y=${r + 17}>not measured</text>`}
     ${phi > 0.15 && html`<circle class="phi" r=${size + 4} pathLength="1" stroke-dasharray="${phi} 1" transform="rotate(-90)" />`}
     ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" font-size=${Math.min(13.5, 2.2 * r / name.length)} y="4.5">${name}</text>`
       : html`<text class="name outside" y=${-r - 8}>${name.length > 16 ? `${name.slice(0, 15)}…` : name}</text>`)}
@@ -219,8 +228,11 @@ export class Graph extends Component {
       this.size = { width, height }
       queueMicrotask(() => this.move())
       return html`<g class=${this.edges.length > 60 ? 'dense' : ''}>${kinds.map((kind) => html`<path key=${kind} class="edge ${kind}" />`)}</g>
-        ${nodes.map((row) => html`<g key=${row.id} class="node ${write && !arrivals.has(row.id) ? 'lacks' : ''}" data-id=${row.id} data-name=${row.name}
-          onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrivals.get(row.id))}</g>`)}`
+        ${nodes.map((row) => {
+          const arrival = arrivals.get(row.id), unmeasured = write !== undefined && !arrival && !isMeasured(row, write)
+          return html`<g key=${row.id} class="node ${write && !arrival && !unmeasured ? 'lacks' : ''}" data-id=${row.id} data-name=${row.name}
+            onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrival, unmeasured)}</g>`
+        })}`
     }
     const present = new Set(this.edges.map((e) => e.kind))
     const legend = [['mesh', 'gossip mesh'], ['direct', 'direct'], ['relay', 'relayed'], ['cut', 'cut by the partition']].filter(([kind]) => present.has(kind))
@@ -235,7 +247,7 @@ export class Graph extends Component {
       <p class="legend">
         ${legend.map(([kind, text]) => html`<span><svg width="20" height="10"><path class="edge ${kind}" d="M0 5H20" /></svg>${text}</span>`)}
         ${write && html`<span><svg width="14" height="14"><circle class="has good" cx="7" cy="7" r="6" /></svg>
-          ${write.successor ? 'had' : 'has'} <code>${write.entry.key}</code>${write.successor && (hasLost(write) ? ' before it lost' : ' before it was replaced')}</span>`}
+          ${isCurrent(write) ? 'has' : 'had'} <code>${write.entry.key}</code>${write.successor && (hasLost(write) ? ' before it lost' : ' before it was replaced')}</span>`}
         <span><svg width="14" height="14"><circle class="phi" cx="7" cy="7" r="5" pathLength="1" stroke-dasharray=".7 1" /></svg>suspicion (phi)</span>
         ${nodes.some(behindNAT) &&
           html`<span><svg width="14" height="14"><circle class="nat" cx="7" cy="7" r="6" /></svg>no public address</span>`}

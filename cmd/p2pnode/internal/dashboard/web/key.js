@@ -6,7 +6,7 @@ import { attempt, report } from './server.js'
 import { currentTopic, nameOf, state, update } from './store.js'
 import { fromEditor, toEditor } from './value.js'
 import { Component } from './vendor/preact.module.js'
-import { Badge, Copy, Dialog, field, html, Refusal, Table, Waiting } from './widgets.js'
+import { Badge, Copy, Dialog, field, html, isRepeated, Refusal, Table, Waiting } from './widgets.js'
 
 /**
  * Reports whether the page may change an entry. The other keys belong to another node, or to p2pnode itself.
@@ -77,7 +77,7 @@ class KeyDialog extends Component {
   /** @param {MouseEvent} event */
   async save(event) {
     const { draft: sent, busy } = this.state, { key } = this.props.entry
-    if (!sent || busy || event.detail > 1) return // a double click must not override a conflict
+    if (!sent || busy || isRepeated(event)) return
     const data = fromEditor(sent)
     if (data === null) return this.setState({ failure: { detail: 'This is not base64.', hint: 'Use only letters, digits, + and /, with = at the end.' } })
     this.setState({ busy: true })

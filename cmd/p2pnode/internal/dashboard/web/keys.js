@@ -4,22 +4,31 @@ import { browse, keysPath } from './browse.js'
 import { preview } from './entry.js'
 import { age } from './format.js'
 import { askToDelete, writable } from './key.js'
-import { writeID } from './spread.js'
+import { hasReached, isCurrent, writeID } from './spread.js'
 import { agreeing, currentTopic, nameOf, state, update } from './store.js'
 import { showWrite } from './timeline.js'
 import { Badge, Bar, field, html, Panel, Picker, Table } from './widgets.js'
 
 /**
- * Shows how many live nodes are known to have a version: those that received it while the page was open, and those with the same
- * state as the viewed node.
+ * Reports whether a node is known to have a listed entry.
+ * @param {string} id
+ * @param {import('./spread.js').Write} [write] that made the entry, if the page has seen it
+ */
+function holds(id, write) {
+  const agreed = state.keys?.alike?.includes(id)
+  if (!write || write.gaps) return agreed
+  return hasReached(write, id) && (isCurrent(write) || agreed) // a node that differs may have replaced it
+}
+
+/**
+ * Shows how many live nodes are known to have a version.
  * @param {{entry: Entry}} props
  */
 function Holders({ entry }) {
-  const { agreement, view, spread } = state, write = spread.writes.get(writeID(entry)), { of } = agreeing()
-  const same = agreement?.groups.find((group) => group.includes(view?.status.node.id ?? '')) ?? []
+  const { spread } = state, write = spread.writes.get(writeID(entry)), { of } = agreeing()
   if (of === 0) return '–'
-  const known = spread.live.filter((id) => write ? write.arrivals.has(id) || write.complete && same.includes(id) : same.includes(id)).length
-  const text = `${known < of && (!write || write.complete) ? '≥' : ''}${known}/${of}`
+  const known = spread.live.filter((id) => holds(id, write)).length, spreading = write && isCurrent(write) && !write.complete
+  const text = `${known < of && !spreading ? '≥' : ''}${known}/${of}`
   return html`<span class="holders"><${Bar} parts=${[[known === of ? 'good' : 'warn', known / of]]} />
     ${write ? html`<button type="button" class="link" aria-label="${text} nodes have ${entry.key}; show its spread" onClick=${() => showWrite(write.id)}>${text}</button>` : text}</span>`
 }

@@ -1,6 +1,6 @@
 // Rings, aggregates and locks. Each has a panel only while it is in use.
 
-import { amount, naturally, percent } from './format.js'
+import { amount, count, naturally, percent } from './format.js'
 import { partOf } from './lists.js'
 import { nameOf, state } from './store.js'
 import { Badge, Bar, html, Panel, Table } from './widgets.js'
@@ -8,7 +8,7 @@ import { Badge, Bar, html, Panel, Table } from './widgets.js'
 export function Rings() {
   const rings = state.view?.rings, { note, tools } = partOf('ring', rings?.length ?? 0, state.view?.ring_count ?? 0, 'ring ls')
   return rings && html`<${Panel} id="rings" title="Rings" note=${note} tools=${tools}>
-    <${Table} label="Rings" head=${['Ring', 'Member', 'State', 'Share']} empty="No members.">${rings.flatMap((ring) =>
+    <${Table} label="Rings" head=${['Ring', 'Member', 'State', `Share with ${count(rings[0].replicas, 'replica')}`]} empty="No members.">${rings.flatMap((ring) =>
       ring.members.toSorted((a, b) => naturally(nameOf(a.id), nameOf(b.id))).map((m) => html`<tr key=${`${ring.name} ${m.id}`}>
         <th scope="row" class="clip">${ring.name}</th>
         <td class="clip">${nameOf(m.id)} <span class="dim">${m.zone}</span></td>
@@ -30,13 +30,15 @@ export function Aggregates() {
 
 export function Locks() {
   const group = state.view?.consensus, locks = state.view?.locks ?? []
+  const stale = group?.state !== 'ready' // only a leader frees a lock whose time to live has passed
   return group && html`<${Panel} id="locks" title="Locks" tools=${html`<${Badge} status=${group.state} />`}
       note=${group.leader ? `Raft leader ${nameOf(group.leader)}, term ${group.term}` : 'no Raft leader'}>
     <p class="voters"><span class="dim">voters</span>${group.voters.map((v) =>
       html`<${Badge} status=${v.status}>${nameOf(v.id)} ${v.status === 'alive' ? v.role : v.status}<//>`)}</p>
-    <${Table} label="Locks" head=${['Lock', 'Holder', 'Value', 'Token', 'Waiting']} empty="No lock is held.">${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
+    <${Table} label="Locks" head=${['Lock', 'Holder', 'Value', 'Token', 'Waiting']}
+        empty=${stale ? 'The holders are unknown until the voters have a leader.' : 'No lock is held.'}>${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
       <th scope="row" class="clip">${lock.name}</th>
-      <td class="clip">${lock.holder ? nameOf(lock.holder) : 'free'}</td>
+      <td class="clip">${stale && html`<${Badge} status="warn">stale<//> `}${lock.holder ? nameOf(lock.holder) : 'free'}</td>
       <td class="clip" title=${lock.text}>${lock.text ? html`<code>${lock.text}</code>` : lock.value ? html`<i class="dim">binary</i>` : '–'}</td>
       <td>${lock.token ?? '–'}</td><td>${lock.waiters}</td>
     </tr>`)}<//>

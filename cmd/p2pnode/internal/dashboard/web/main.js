@@ -63,7 +63,8 @@ function Header() {
     </div>
     <div class="facts verdict">
       <${Verdict} />
-      ${of > 0 && (network || !unreachable) && html`<span id="agreement"><${Badge} status=${most === of ? 'ok' : 'warn'}>${most}/${of} agree<//></span>`}
+      ${of > 0 && (network || !unreachable) && html`<span id="agreement" title="Compares only the keys of this topic, not other topics or the members.">
+        <${Badge} status=${most === of ? 'ok' : 'warn'}>${most}/${of} agree on ${currentTopic() ? `topic ${currentTopic()}` : 'the first topic'}<//></span>`}
       ${status && !unreachable && html`<span class="dim wide" title=${status.node.version}>
         ${status.node.version.split('-')[0]} · up ${duration(1000 * Math.ceil(status.node.uptime_seconds))}</span>`}
     </div>

@@ -2,7 +2,7 @@
 
 import { age, clock, duration, hostPort, naturally } from './format.js'
 import { select } from './server.js'
-import { nameOf, state, update } from './store.js'
+import { hasEnded, nameOf, state, update } from './store.js'
 import { Action, Badge, Copy, Dialog, field, html, line, Panel, Table } from './widgets.js'
 
 /** @typedef {import('./store.js').NodeRow} NodeRow */
@@ -83,12 +83,12 @@ const matches = (row) => !search || row.id === search || [row.name, row.status, 
  * Each button has its own place, so a second click never lands on the action that undoes the first.
  * @param {{process: Process}} props
  */
-function ProcessActions({ process: { name, state: now } }) {
+function ProcessActions({ process }) {
+  const { name } = process, paused = process.state === 'paused', ended = hasEnded(process)
   const button = (/** @type {string} */ text, /** @type {boolean} */ off) =>
     html`<${Action} action=${text.toLowerCase()} fields=${{ node: name }} label="${text} ${name}" off=${off}>${text}<//>`
-  const paused = now === 'paused', killed = now === 'killed'
   return html`<span class="actions">
-    ${button('Pause', paused || killed)}${button('Kill', killed)}${button(paused ? 'Resume' : 'Restart', !paused && !killed)}</span>`
+    ${button('Pause', paused || ended)}${button('Kill', ended)}${button(paused ? 'Resume' : 'Restart', !paused && !ended)}</span>`
 }
 
 export function Members() {
@@ -126,17 +126,27 @@ export function Members() {
   <//>`
 }
 
-/** @param {Member} m */
-function facts(m) {
+/**
+ * Returns what the viewed node reports of a member now.
+ * @param {Member} m
+ */
+function measurements(m) {
   const now = state.view?.at ?? 0, offset = m.clock_offset_seconds
   return [
-    ['Status', `${m.status}${m.since ? ` for ${age(m.since, now)}` : ''}`],
+    ['Seen as', `${m.status}${m.since ? ` for ${age(m.since, now)}` : ''}`],
     ['Phi', !m.self && m.phi.toFixed(1)],
     ['Suspected by', m.suspected_by?.map(nameOf).join(', ')],
     ['Last refuted', m.refuted_at && `${age(m.refuted_at, now)} ago${m.refuter ? `, through ${nameOf(m.refuter)}` : ''}`],
     ['Beats', !m.self && (m.neighbour ? `direct; its state ${m.agrees ? 'is the same' : 'differs'}` : 'not direct')],
     ['Clock', offset !== null && `${duration(1000 * Math.abs(offset))} ${offset < 0 ? 'behind' : 'ahead'}`],
     ['Reachability', m.reachability],
+  ]
+}
+
+/** @param {Member} m */
+function facts(m) {
+  return [
+    ...state.unreachable ? [['Last report', `${age(state.view?.at ?? null, Date.now())} ago`]] : measurements(m),
     ['Version', m.version],
     ['Generation', m.generation],
     ['Topics', topicsOf(m.id)],
@@ -148,9 +158,9 @@ function facts(m) {
 export function MemberDetails() {
   const row = state.nodes.find((n) => n.id === state.inspected)
   if (!row) return null
-  const { id, name, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id)
-  const all = [['Peer ID', html`<code>${id}</code>`], ['Process', process?.state], ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`],
-    ...(member ? facts(member) : [])]
+  const { id, name, status, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id)
+  const all = [['Peer ID', html`<code>${id}</code>`], ['Status', status], ['Process', state.agreement && process?.state],
+    ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`], ...(member ? facts(member) : [])]
   return html`<${Dialog} title=${name} kind="side" onClose=${() => update({ inspected: '' })}>
     <p class="actions">
       <${Copy} text=${id}>Copy ID<//>

@@ -1,6 +1,7 @@
 // Requests to the dashboard's server, and the event stream.
 
 import { readAddress } from './address.js'
+import { refreshKeys } from './browse.js'
 import { handlers, resetTestnet, resetTopic, state, update } from './store.js'
 
 const GONE = { detail: "'p2pnode ui' is not running", hint: 'Start it again, and open the new URL.' }
@@ -104,12 +105,17 @@ function followTestnet({ names, nodes }) {
 }
 
 /**
- * Carries out an action, by default on the viewed node. Its value is the new entry, if it writes a key.
+ * Carries out an action, by default on the viewed node. Its value is the new entry, if it writes a key. It returns only when the
+ * page has read the keys again, so that the caller's result never appears beside the old value.
  * @param {string} action
  * @param {Record<string, unknown>} fields
  * @returns {Promise<{value?: Version, failure?: Failure}>}
  */
-export const attempt = (action, fields) => request('actions', { body: { action, ...state.query, ...fields } })
+export async function attempt(action, fields) {
+  const result = await request('actions', { body: { action, ...state.query, ...fields } })
+  if (result.value || result.failure?.conflict) await refreshKeys(true)
+  return result
+}
 
 /**
  * Like attempt, and shows that the page is waiting. An earlier failure is dismissed, unless its outcome is still unknown.

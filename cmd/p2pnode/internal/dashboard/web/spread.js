@@ -13,7 +13,9 @@
  * @property {number} of the live nodes that it has to reach; constant once it has reached them all
  * @property {boolean} complete its times are final, because it has reached all live nodes or has lost
  * @property {Map<string, number>} late when each node got it that was not live before it was complete, by peer ID
- * @property {{entry: Entry, at: number, lost: boolean}} [successor] the write that has replaced it, or to which it has lost a conflict
+ * @property {number} [ended] when it first ceased to be the key's value on a node
+ * @property {boolean} [gaps] changes were skipped since, so it may have ended unnoticed
+ * @property {{entry: Entry, lost: boolean}} [successor] the write that has replaced it, or to which it has lost a conflict
  */
 
 const MAX_WRITES = 200
@@ -28,6 +30,19 @@ export const writeID = (entry) => `${entry.owner} ${entry.version} ${entry.key}`
 export const hasLost = (write) => write.successor?.lost ?? false
 
 /**
+ * Reports whether a write is known to be the key's value wherever it has arrived. Only then do equal digests prove an arrival: a node
+ * that has missed a replaced write gets the same digest from its successor.
+ * @param {Write} write
+ */
+export const isCurrent = (write) => write.ended === undefined && !write.gaps
+
+/**
+ * @param {Write} write
+ * @param {string} id
+ */
+export const hasReached = (write, id) => write.arrivals.has(id) || write.late.has(id)
+
+/**
  * Notes that a node has a write, unless that is known.
  * @param {Write} write
  * @param {string} id
@@ -35,7 +50,7 @@ export const hasLost = (write) => write.successor?.lost ?? false
  * @param {boolean} exact
  */
 function arrive(write, id, at, exact) {
-  if (write.arrivals.has(id) || write.late.has(id)) return
+  if (hasReached(write, id)) return
   if (write.complete) write.late.set(id, at)
   else write.arrivals.set(id, { after: at - write.at, exact })
 }
@@ -48,9 +63,22 @@ export class Spread {
   /** @type {string[]} peer IDs of the live nodes */
   live = []
 
-  /** @param {boolean} sameClock all nodes run on this machine, so their times of writing can be trusted */
-  constructor(sameClock) {
-    this.sameClock = sameClock
+  /** @param {boolean} testnet the changes of all nodes are watched, and their times of writing come from this machine's clock */
+  constructor(testnet) {
+    this.testnet = testnet
+  }
+
+  /**
+   * Reports whether a write is known to have reached no live node beyond its arrivals.
+   * @param {Write} write
+   */
+  knowsAllArrivals(write) {
+    return this.testnet ? !write.gaps : isCurrent(write)
+  }
+
+  /** Notes that some changes were not reported. */
+  skipped() {
+    for (const write of this.writes.values()) write.gaps ||= isCurrent(write)
   }
 
   /**
@@ -59,14 +87,14 @@ export class Spread {
    */
   applied(change) {
     const id = writeID(change)
-    const written = this.sameClock && change.written ? Math.min(Date.parse(change.written), change.at) : change.at
+    const written = this.testnet && change.written ? Math.min(Date.parse(change.written), change.at) : change.at
     let write = this.writes.get(id)
     const first = !write
+    if (change.old) this.#replace(change.old, change)
     if (HOUSEKEEPING.includes(change.cause)) {
-      if (write && change.kind === 'put') write.successor = undefined // it is current again, because the winner has gone
+      if (write && change.kind === 'put') write.successor = write.ended = undefined // it is current again, because the winner has gone
       return true
     }
-    if (change.old) this.#replace(change.old, change)
     if (!write) {
       if (change.cause === 'sync' && change.at - written > 5000) return false // a node catches up on a write that is not tracked
       write = { id, entry: change, at: written, arrivals: new Map([[change.owner, { after: 0, exact: true }]]), of: 0, complete: false, late: new Map() }
@@ -90,9 +118,13 @@ export class Spread {
    */
   #replace(old, change) {
     const write = this.writes.get(writeID(old))
-    if (!write || write.id === writeID(change)) return
+    if (!write) return
+    const same = write.id === writeID(change)
+    if (same && change.kind === 'put') return
+    write.ended ??= change.at
+    if (same || HOUSEKEEPING.includes(change.cause)) return // no other write has taken its place
     if (BigInt(old.version) >= BigInt(change.version)) this.#lose(write, change, change.at)
-    else write.successor ??= { entry: change, at: change.at, lost: false }
+    else write.successor ??= { entry: change, lost: false }
   }
 
   /**
@@ -103,7 +135,8 @@ export class Spread {
   #lose(write, winner, at) {
     if (hasLost(write)) return
     this.#count(write)
-    write.successor = { entry: winner, at, lost: true }
+    write.ended ??= at
+    write.successor = { entry: winner, lost: true }
     write.complete = true
   }
 
@@ -113,8 +146,7 @@ export class Spread {
    */
   compared({ began, at, groups }) {
     this.live = groups.flat()
-    for (const write of this.writes.values()) {
-      if (hasLost(write)) continue // nodes agree because they have the winner
+    for (const write of [...this.writes.values()].filter(isCurrent)) {
       const had = (/** @type {string} */ id) => (write.late.get(id) ?? write.at + (write.arrivals.get(id)?.after ?? Infinity)) <= began
       for (const id of groups.filter((group) => group.some(had)).flat()) arrive(write, id, at, false)
       this.#count(write)

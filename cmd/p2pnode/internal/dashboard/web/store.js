@@ -18,7 +18,7 @@ const PHI_SAMPLES = 30
  * @typedef {object} NodeRow one node, from the testnet's processes and the viewed node's members
  * @property {string} id
  * @property {string} name
- * @property {string} status stopped, killed or paused if its process is, and otherwise its status as a member, if that is known
+ * @property {string} status stopped, killed, left or paused if its process is, and otherwise its status as a member, if that is known
  * @property {Member} [member]
  * @property {Peer} [peer] the viewed node's connection to it
  * @property {Process} [process]
@@ -90,6 +90,12 @@ export function agreeing() {
   return { most: Math.max(0, ...groups.map((group) => group.length)), of: groups.flat().length }
 }
 
+/** Returns the nodes that had the same state as the viewed node at the last comparison, including that node. */
+export const alike = () => state.agreement?.groups.find((group) => group.includes(state.view?.status.node.id ?? '')) ?? []
+
+/** @param {Process} [process] */
+export const hasEnded = (process) => process?.state === 'killed' || process?.state === 'left'
+
 let serial = 0
 
 /**
@@ -128,7 +134,7 @@ function mergeNodes() {
     rows.set(member.id, { id: member.id, name: member.name || member.id.slice(-6), status: override || member.status, member, peer: peers.get(member.id) })
   }
   for (const process of network?.nodes ?? []) {
-    const row = rows.get(process.id), stopped = process.state === 'killed' || process.state === 'paused'
+    const row = rows.get(process.id), stopped = hasEnded(process) || process.state === 'paused'
     rows.set(process.id, { ...row, id: process.id, name: process.name, status: stopped ? process.state : row?.status ?? 'unknown', process })
   }
   distinguishNamesakes([...rows.values()])
@@ -140,17 +146,27 @@ function mergeNodes() {
 export const partitionText = (groups) => groups?.map((group) => group.join(' ')).join(' / ') ?? ''
 
 /**
+ * Names what was done to a process between two polls, or returns ''.
+ * @param {Process | undefined} before
+ * @param {Process} after
+ */
+function verbOf(before, after) {
+  if (!before) return 'add'
+  if (hasEnded(before)) return hasEnded(after) ? '' : 'restart'
+  if (before.state === after.state) return ''
+  return { killed: 'kill', left: 'stop', paused: 'pause' }[after.state] ?? (before.state === 'paused' ? 'resume' : '')
+}
+
+/**
  * Logs what has changed in a testnet, whether this page or a command has done it.
  * @param {Network} before
  * @param {Network} after
  */
 function logFaults(before, after) {
-  const states = new Map(before.nodes.map((process) => [process.name, process.state]))
-  for (const { name, id, state: now } of after.nodes) {
-    const was = states.get(name)
-    const verb = was === now ? '' : now === 'killed' ? 'kill' : now === 'paused' ? 'pause'
-      : was === undefined ? 'add' : was === 'killed' ? 'restart' : was === 'paused' ? 'resume' : ''
-    if (verb) log('fault', `${verb} ${name}`, { member: id, mark: `${verb} ${name}` })
+  if (before.names.length > 0 && after.names.length === 0) return log('stopped', 'testnet stopped', { mark: 'testnet stopped' })
+  for (const process of after.nodes) {
+    const { name, id } = process, verb = verbOf(before.nodes.find((old) => old.name === name), process)
+    if (verb) log(verb === 'stop' ? 'stopped' : 'fault', `${verb} ${name}`, { member: id, mark: `${verb} ${name}` })
   }
   const a = before.faults, b = after.faults, split = partitionText(b.partition)
   if (partitionText(a.partition) !== split) log('fault', split ? `partition ${split}` : 'heal', { mark: split ? 'partition' : 'heal' })
@@ -220,6 +236,7 @@ export const handlers = {
   },
 
   skipped() {
+    state.spread.skipped()
     if (!state.log.some((line) => line.kind === 'skipped' && line.at > Date.now() - 10_000)) {
       log('skipped', 'Keys change too fast to list every write.')
     }

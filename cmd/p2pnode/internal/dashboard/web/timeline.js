@@ -2,7 +2,7 @@
 
 import { preview } from './entry.js'
 import { clock, count, duration } from './format.js'
-import { hasLost, inOrder, timeTo } from './spread.js'
+import { hasLost, inOrder, isCurrent, timeTo } from './spread.js'
 import { nameOf, shownWrite, state, update, WINDOW } from './store.js'
 import { Drawing, html, line, Panel, Picker } from './widgets.js'
 
@@ -13,6 +13,12 @@ const MAX_NAMES = 12
 
 /** @param {string} id */
 export const showWrite = (id) => update({ pinned: id, replays: state.replays + 1 })
+
+/** @param {import('./spread.js').Write} write */
+function reached(write) {
+  const { arrivals: { size }, of } = write
+  return `${size < of && !state.spread.knowsAllArrivals(write) ? '≥' : ''}${size}/${of}`
+}
 
 /**
  * @param {number} width
@@ -36,7 +42,7 @@ function draw(width, height) {
   const rule = (/** @type {number} */ y, /** @type {string} */ text) =>
     html`<path class="grid" d="M${LEFT} ${y}H${end}" /><text class="axis end" x=${LEFT - 7} y=${y + 4}>${text}</text>`
   const dots = [...spread.writes.values()].filter((write) => write.at > now - span)
-    .map((write) => ({ write, left: x(write.at), top: yTime(timeTo(write, 1) ?? (hasLost(write) && write.successor?.at || now) - write.at) }))
+    .map((write) => ({ write, left: x(write.at), top: yTime(timeTo(write, 1) ?? (write.ended ?? now) - write.at) }))
   const showNearest = (/** @type {MouseEvent} */ event) => { // the targets of close writes cover each other
     const box = /** @type {SVGSVGElement} */ (/** @type {SVGElement} */ (event.currentTarget).ownerSVGElement).getBoundingClientRect()
     const distance = (/** @type {typeof dots[0]} */ dot) => Math.hypot(box.x + dot.left - event.clientX, box.y + dot.top - event.clientY)
@@ -61,7 +67,7 @@ function draw(width, height) {
       const all = timeTo(write, 1), half = timeTo(write, 0.5)
       return html`<g key=${write.id} class="write ${all === null ? 'open' : ''} ${write === shown ? 'shown' : ''}"
           transform="translate(${left})" onClick=${showNearest}>
-        <title>${write.entry.key}: ${hasLost(write) ? 'lost after it reached ' : ''}${write.arrivals.size} of ${write.of} nodes${
+        <title>${write.entry.key}: ${hasLost(write) ? 'lost after it reached ' : ''}${reached(write)} nodes${
           all === null ? '' : ` in ${duration(all)}`}</title>
         <path d="M0 ${bottom}V${top}" />${half !== null && html`<path class="half" d="M-4 ${yTime(half)}h8" />`}
         <circle cy=${top} r="4.5" /><circle class="target" cy=${top} r="11" />
@@ -78,6 +84,8 @@ function fate(write) {
     const { entry, lost } = write.successor
     return html`<b>${lost ? 'lost to' : 'replaced by'} v${entry.version} by ${nameOf(entry.owner)}:</b> ${preview(entry)}`
   }
+  if (write.ended) return 'expired or withdrawn'
+  if (write.gaps && !write.complete) return 'not measured further, because keys changed too fast'
   const missing = write.complete ? [] : state.spread.live.filter((id) => !write.arrivals.has(id)), more = missing.length - MAX_NAMES
   if (missing.length > 0) return `waiting for ${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
   const order = inOrder(write), [lastID, last] = order[order.length - 1]
@@ -86,7 +94,7 @@ function fate(write) {
 
 /** @param {{write: import('./spread.js').Write}} props */
 function WriteDetails({ write }) {
-  const { entry, arrivals, of } = write, bound = [...arrivals.values()].some((a) => !a.exact) ? '≤ ' : ''
+  const { entry, arrivals } = write, bound = [...arrivals.values()].some((a) => !a.exact) ? '≤ ' : ''
   const time = (/** @type {number} */ share) => timeTo(write, share) === null ? '–' : bound + duration(timeTo(write, share))
   return html`<div id="write" class="write-details">
     <div class="what">
@@ -94,7 +102,7 @@ function WriteDetails({ write }) {
       <p class="dim">v${entry.version} by ${nameOf(entry.owner)} · ${fate(write)}</p>
     </div>
     <dl>
-      <div><dt>${write.successor ? 'had it' : 'nodes'}</dt><dd class="reached">${arrivals.size}/${of}</dd></div>
+      <div><dt>${isCurrent(write) ? 'nodes' : 'had it'}</dt><dd class="reached">${reached(write)}</dd></div>
       ${[0.5, 0.9, 1].map((share) => html`<div><dt>${100 * share} %</dt><dd>${time(share)}</dd></div>`)}
     </dl>
     <button type="button" onClick=${() => showWrite(write.id)}>Replay</button>

@@ -55,6 +55,12 @@ export function Table({ label, head, empty, children }) {
 }
 
 /**
+ * Reports whether a click is the second of a double click, which must neither repeat an action nor answer a question that the first raised.
+ * @param {MouseEvent} event
+ */
+export const isRepeated = (event) => event.detail > 1
+
+/**
  * A button that carries out an action. It keeps the focus while it is busy or off, which a disabled button would not.
  * @param {{action: string, fields?: {node?: string}, label?: string, off?: boolean, children: Children}} props
  */
@@ -62,7 +68,7 @@ export function Action({ action, fields, label, off = false, children }) {
   const busy = state.busy.has(`${action} ${fields?.node ?? ''}`.trim())
   return state.session?.write &&
     html`<button type="button" aria-label=${label} class=${off ? 'off' : ''} aria-disabled=${busy || off}
-      onClick=${() => off || act(action, fields)}>${children}</button>`
+      onClick=${(/** @type {MouseEvent} */ e) => off || isRepeated(e) || act(action, fields)}>${children}</button>`
 }
 
 /** @param {{label: string, value: string, options: [value: string, text: string][], onPick: (value: string) => void}} props */
