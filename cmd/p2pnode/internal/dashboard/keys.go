@@ -54,19 +54,19 @@ func entryOf(v api.Value) entry {
 	}
 }
 
-// read returns a handler that responds with what get reads from the node and topic that the request names.
+// read returns a handler that responds with what get reads from the node and topic that the request names. A testnet that
+// is stopped, a node that is down or a key that is gone is something to show, not a failed request.
 func read[T any](s *Server, get func(context.Context, *api.Client, url.Values) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		c, release, err := s.client(q.Get("node"), q.Get("topic"))
 		if err != nil {
-			writeJSON(w, http.StatusNotFound, failureOf(err))
+			writeJSON(w, http.StatusOK, map[string]failure{"error": failureOf(err)})
 			return
 		}
 		defer release()
 		ctx, cancel := context.WithTimeout(r.Context(), briefTimeout)
 		defer cancel()
-		// A node that is down or a key that is gone is something to show, not a failed request.
 		if value, err := get(ctx, c, q); err != nil {
 			writeJSON(w, http.StatusOK, map[string]failure{"error": failureOf(err)})
 		} else {

@@ -1,7 +1,7 @@
 // Loads the page of keys and the open key, and loads them again when the node's state changes.
 
 import { request } from './server.js'
-import { alike, state, update } from './store.js'
+import { state, update } from './store.js'
 
 /**
  * Returns a function that keeps one response current. It has at most one request in progress.
@@ -16,14 +16,14 @@ function loader(store) {
   /** @type {AbortController | null} */
   let running = null
   // After a failure, each poll is a reason to try again.
-  const version = () => JSON.stringify(failed ? state.view?.at : [state.view?.digest, alike()])
+  const version = () => JSON.stringify(failed ? state.view?.at : [state.view?.digest, state.alike])
   return async (/** @type {string} */ path, /** @type {boolean} */ outdated) => {
     if (!outdated && path === wanted && (running || loaded === version())) return
     running?.abort()
     running = null
     wanted = path
     if (!path) return
-    const { signal } = running = new AbortController(), agreed = alike()
+    const { signal } = running = new AbortController(), { alike } = state
     failed = false
     loaded = version()
     /** @type {{value: T, failure?: undefined} | {value?: undefined, failure: Failure}} */
@@ -32,7 +32,7 @@ function loader(store) {
     running = null
     failed = !value || Boolean(value.error)
     if (failed) loaded = version()
-    store(value ?? { error: /** @type {Failure} */ (failure) }, agreed)
+    store(value ?? { error: /** @type {Failure} */ (failure) }, alike)
   }
 }
 
@@ -44,7 +44,7 @@ export function keysPath() {
   })}`
 }
 
-const loadKeys = loader((/** @type {Keys} */ keys, agreed) => update({ keys: { ...keys, alike: agreed, path: keysPath() } }))
+const loadKeys = loader((/** @type {Keys} */ keys, alike) => update({ keys: { ...keys, alike, path: keysPath() } }))
 const loadVersions = loader((/** @type {Versions} */ versions) => update({ versions }))
 
 /**

@@ -26,8 +26,8 @@ function holds(id, write) {
  */
 function Holders({ entry }) {
   const { spread } = state, write = spread.writes.get(writeID(entry)), { of } = agreeing()
-  if (of === 0) return '–'
   const known = spread.live.filter((id) => holds(id, write)).length, spreading = write && isCurrent(write) && !write.complete
+  if (known === 0) return '–' // the nodes have not been compared yet
   const text = `${known < of && !spreading ? '≥' : ''}${known}/${of}`
   return html`<span class="holders"><${Bar} parts=${[[known === of ? 'good' : 'warn', known / of]]} />
     ${write ? html`<button type="button" class="link" aria-label="${text} nodes have ${entry.key}; show its spread" onClick=${() => showWrite(write.id)}>${text}</button>` : text}</span>`

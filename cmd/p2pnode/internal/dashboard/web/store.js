@@ -37,6 +37,7 @@ export const state = {
   /** @type {View | null} */ view: null,
   /** @type {Network | null} */ network: null,
   /** @type {Agreement | null} */ agreement: null,
+  /** @type {string[]} peer IDs of the viewed node's group in the agreement, when that node last answered */ alike: [],
   /** @type {NodeRow[]} sorted by name */ nodes: [],
   /** @type {Map<string, string>} by peer ID */ names: new Map(),
 
@@ -89,9 +90,6 @@ export function agreeing() {
   const groups = state.agreement?.groups ?? []
   return { most: Math.max(0, ...groups.map((group) => group.length)), of: groups.flat().length }
 }
-
-/** Returns the nodes that had the same state as the viewed node at the last comparison, including that node. */
-export const alike = () => state.agreement?.groups.find((group) => group.includes(state.view?.status.node.id ?? '')) ?? []
 
 /** @param {Process} [process] */
 export const hasEnded = (process) => process?.state === 'killed' || process?.state === 'left'
@@ -176,7 +174,7 @@ function logFaults(before, after) {
 
 /** Forgets the history that belongs to one topic. */
 export function resetTopic() {
-  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, pinned: '' })
+  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, alike: [], pinned: '' })
 }
 
 /** Forgets all that belongs to a testnet which another has replaced. */
@@ -193,6 +191,7 @@ export const handlers = {
     const earlier = state.view?.status.node.id === view.status.node.id ? state.phi : new Map()
     state.phi = new Map(view.members.map((m) => [m.id, [...(earlier.get(m.id) ?? []).slice(1 - PHI_SAMPLES), m.phi]]))
     state.view = view
+    state.alike = state.agreement?.groups.find((group) => group.includes(view.status.node.id)) ?? []
     state.unreachable = null
     mergeNodes()
   },
