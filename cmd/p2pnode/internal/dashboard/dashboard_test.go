@@ -110,6 +110,37 @@ func TestActionsAreRefused(t *testing.T) {
 	}
 }
 
+func TestAChangeWithAConditionIsRefused(t *testing.T) {
+	s := New(Config{Write: true})
+	token, login := signIn(t, s, "127.0.0.1:4750"), `{"code":"`+s.access.newCode(time.Now().Add(time.Hour))+`"}`
+	for _, header := range []string{"If-Match", "If-None-Match"} {
+		for _, condition := range []string{"", "*", `"1"`, `"1", "2"`} {
+			for path, body := range map[string]string{"login": login, "actions" + token: `{"action":"set","key":"k"}`} {
+				w := call(s, "POST", "/ui/api/"+path, body, header, condition)
+				assert.Equal(t, http.StatusBadRequest, w.Code)
+				assert.Contains(t, w.Body.String(), header)
+			}
+		}
+	}
+	assert.Equal(t, http.StatusOK, call(s, "POST", "/ui/api/login", login).Code, "the code is still unused")
+	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/", "", "If-None-Match", `"1"`).Code)
+}
+
+func TestOnlyNodesThatShowTheSameValuesAgree(t *testing.T) {
+	same := api.Digest{Digest: "a"}
+	assert.ElementsMatch(t, [][]string{{"1", "2"}, {"other"}, {"disputed"}, {"paused"}, {"silent"}}, groupsOf([]process{
+		{ID: "1", State: "up", digest: same},
+		{ID: "2", State: "up", digest: same},
+		{ID: "other", State: "up", digest: api.Digest{Digest: "b"}},
+		{ID: "disputed", State: "up", digest: api.Digest{Digest: "a", Disputed: true}},
+		{ID: "without the topic", State: "up"},
+		{ID: "paused", State: "paused"},
+		{ID: "silent", State: "silent"},
+		{ID: "killed", State: "killed"},
+		{ID: "left", State: "left"},
+	}))
+}
+
 func TestSimulationsAreBounded(t *testing.T) {
 	const valid = "model=push&nodes=10&fanout=3&interval=200&latency=50&loss=10&failed=0"
 	for change, want := range map[string]string{
