@@ -3,7 +3,7 @@ package discovery
 import (
 	"testing"
 
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 // The candidate table, the view and the selection of neighbours must be pure. They may use libp2p's peer and address

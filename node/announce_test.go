@@ -28,7 +28,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 func TestAnnounceSettingsSelectAdvertisedAddresses(t *testing.T) {

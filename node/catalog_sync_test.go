@@ -15,7 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 func TestRestartedFirstNodeWaitsForItsFormerPeers(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 	"github.com/p2pnode/p2pnode/node/internal/join"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 func (n *running) newInvite(t *testing.T) string {

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/internal/locate"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 func TestIdentityIsCreatedOnceWithPrivatePermissions(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/netcheck"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // startOnOnePort starts a node that listens on the same port with TCP and QUIC and is its own bootstrap peer. It returns its HOST:PORT.

@@ -21,8 +21,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/nonce/worker"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // localConfig is a node of profile local with its data in a directory of the test. It also seeds crypto/rand.

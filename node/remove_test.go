@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/internal/removal"
 	"github.com/p2pnode/p2pnode/node/query"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // underFirst starts nodes whose authority is the first of them. configure gets the IDs of all.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/testnet/globe"
+	"github.com/p2pnode/p2pnode/testnet/testkit/globe"
 )
 
 // check returns the health check with the given name, or the zero value.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // eachFollower runs test for each way to follow a topic without being a node of the network.

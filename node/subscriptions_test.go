@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 func openLink(t *testing.T, link string, cfg subscriber.Config) *subscriber.Subscription {

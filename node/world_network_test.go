@@ -21,8 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/testnet/globe"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
+	"github.com/p2pnode/p2pnode/testnet/testkit/globe"
 )
 
 // worldNetwork is a QUIC network between machines on a globe. Machine 0 is the bootstrap peer and the relay.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/globe"
+	"github.com/p2pnode/p2pnode/testnet/testkit/globe"
 )
 
 var (

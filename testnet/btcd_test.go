@@ -29,7 +29,7 @@ import (
 	"github.com/btcsuite/btcd/wire/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 var btcdBinary = sync.OnceValues(func() (string, error) { return runIn("tools", "go", "tool", "-n", "btcd") })

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 // clientRequests were recorded from the consul command, consul-template, Traefik, Patroni and the libraries for Go, Node.js and Python.

@@ -21,7 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
-	"github.com/p2pnode/p2pnode/testnet/linearize"
+	"github.com/p2pnode/p2pnode/testnet/testkit/linearize"
 )
 
 func upWithVoters(t testing.TB, nodes, voters int) testNet {

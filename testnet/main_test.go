@@ -23,7 +23,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 // helperEnv makes this test binary act as one of the helper programs below.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 func TestFreePortsSkipsPortsThatAreTaken(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 // checkProductionPage runs the shell blocks of docs/production.md as one script, with the stand-ins of testdata/machines.sh. Every

@@ -8,7 +8,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 func TestCommandsWorkOnAnEmbeddedNodeOnceItServesItsAPI(t *testing.T) {

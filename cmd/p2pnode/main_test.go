@@ -18,8 +18,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/p2pnode/p2pnode/testnet"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 func TestMain(m *testing.M) {

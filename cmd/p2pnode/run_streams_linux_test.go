@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 func TestNodeWhoseOutputIsNotReadServesAndStops(t *testing.T) {

@@ -3,7 +3,7 @@ package aggregate
 import (
 	"testing"
 
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }

@@ -22,7 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // beatFrames reads the frames of a beat stream until one matches, and returns it. It fails after a second.

@@ -25,7 +25,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 // cluster is a set of replicas on a simulated network, in virtual time.

@@ -19,7 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/testseed"
+	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
 
 func TestAFollowerMayHaveAnyTypeOfKey(t *testing.T) {

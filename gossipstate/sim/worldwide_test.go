@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/testnet/globe"
+	"github.com/p2pnode/p2pnode/testnet/testkit/globe"
 )
 
 // newWorldwide returns a network with the given latencies, whose trees have settled.

@@ -13,7 +13,7 @@ const (
 	forgetAfter   = 128 // observations after which a peer that was not measured again is dropped (guess)
 	filterSize    = 3   // samples per peer; their median hides a single delayed packet
 
-	// These were tuned on the networks of testnet/vivalditest with seeds 0 to 2.
+	// These were tuned on the networks of testnet/testkit/vivalditest with seeds 0 to 2.
 	gain        = 0.5  // the largest share of a residual that one step removes
 	heightShare = 0.1  // the share of a step that also changes the height
 	errorFloor  = 0.05 // no node counts as more certain than this, so no node stops moving or dictates to its peers

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/vivaldi"
-	"github.com/p2pnode/p2pnode/testnet/puretest"
-	"github.com/p2pnode/p2pnode/testnet/vivalditest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/vivalditest"
 )
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }

@@ -24,7 +24,7 @@ import (
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(patient{m}) }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 // realNode starts a real node as the first of its network, and returns it with an API client. Both stop when the test

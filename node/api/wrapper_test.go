@@ -17,7 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 // wrapper overrides two methods of a Node, as an embedding program might.

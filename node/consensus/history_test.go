@@ -16,7 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/consensus/internal/grouptest"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
 	"github.com/p2pnode/p2pnode/node/internal/wait"
-	"github.com/p2pnode/p2pnode/testnet/linearize"
+	"github.com/p2pnode/p2pnode/testnet/testkit/linearize"
 )
 
 var historySeeds = flag.Uint64("history-seeds", 2, "seeds to run in TestHistoriesAreLinearizable")

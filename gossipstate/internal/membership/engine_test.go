@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }

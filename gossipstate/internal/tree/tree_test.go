@@ -10,7 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 func TestPure(t *testing.T) { puretest.Check(t, ".") }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 const month, checkWithin = 30 * 24 * time.Hour, time.Minute

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/testnet/vivalditest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/vivalditest"
 )
 
 const (

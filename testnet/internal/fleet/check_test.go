@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/p2pnode/p2pnode/testnet/puretest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/puretest"
 )
 
 func TestCheckerIsPure(t *testing.T) { puretest.Check(t, ".") }

@@ -20,7 +20,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
-	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 // role is what a machine is used for. Its replacement inherits that.

@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/sockettest"
+	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
 // sortedTopic is a topic in which every owner has every key. It counts the entries that it returns.
