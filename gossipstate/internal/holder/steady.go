@@ -4,6 +4,7 @@
 package holder
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -71,7 +72,8 @@ func (v *View) advertisesSteadyRate(member wire.ID) bool {
 
 // ownLimits returns this node's value of limits.Key.
 func (v *View) ownLimits() []byte {
-	return limits.Encode(v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
+	accepted := cmp.Or(v.cfg.Advertises, limits.Accepted())
+	return limits.Encode(accepted, v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
 }
 
 // steadyHolders caches whether all running holders of a topic advertise limits.Steady.

@@ -29,10 +29,10 @@ func FuzzParseLimits(f *testing.F) {
 func TestSmallestLimits(t *testing.T) {
 	self, member, own := wire.ID{1}, wire.ID{2}, Accepted()
 	for advertised, want := range map[string]wire.Limits{
-		string(Encode(true, true, true, 1<<20)): own,
-		"10000 9999999999":                      {Entries: 10000, Bytes: own.Bytes},
-		"1 1":                                   wire.BaseLimits(),
-		"":                                      wire.BaseLimits(),
+		string(Encode(Accepted(), true, true, true, 1<<20)): own,
+		"10000 9999999999": {Entries: 10000, Bytes: own.Bytes},
+		"1 1":              wire.BaseLimits(),
+		"":                 wire.BaseLimits(),
 	} {
 		smallest, limiting := Smallest(self, maps.All(map[wire.ID][]byte{self: nil, member: []byte(advertised)}))
 		require.Equal(t, want, smallest, advertised)
@@ -41,7 +41,7 @@ func TestSmallestLimits(t *testing.T) {
 }
 
 func TestAllFeaturesFitIntoTheValue(t *testing.T) {
-	require.LessOrEqual(t, len(Encode(true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
+	require.LessOrEqual(t, len(Encode(Accepted(), true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
 }
 
 func TestAMemberLowersTheBudgetOnlyToAMinimum(t *testing.T) {
