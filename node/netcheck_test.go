@@ -90,8 +90,8 @@ func TestNetcheckWorksWithoutARunningNode(t *testing.T) {
 	requireCode(t, err, CodeDataDirLocked, ExitConflict)
 }
 
+// This test is not parallel, because it replaces the resolver that every starting node reads.
 func TestDialbackRefusesDNSNameOfAPrivateAddress(t *testing.T) {
-	t.Parallel()
 	names, err := madns.NewResolver(madns.WithDefaultResolver(&madns.MockResolver{
 		IP: map[string][]net.IPAddr{"a.example.org": {{IP: net.IPv4(127, 0, 0, 2)}}},
 	}))
