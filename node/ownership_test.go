@@ -194,11 +194,13 @@ func TestTheApplicationSharesNoMemoryWithTheNode(t *testing.T) {
 }
 
 func TestNilArgumentsGetAnError(t *testing.T) {
+	private := localConfig(t, "a")
+	private.Network.Private = true
 	errorOf := func(_ any, err error) error { return err }
 	for name, err := range map[string]error{
 		"replica.New":    errorOf(replica.New(nil, nil, replica.DefaultConfig("test"))),
 		"Subscribe":      errorOf(replica.Subscribe(nil, nil, replica.DefaultConfig("test"))),
-		"EditAccess":     errorOf(new(replica.Replica).EditAccess(t.Context(), nil)),
+		"EditAccess":     errorOf(start(t, private).Replica().EditAccess(t.Context(), nil)),
 		"discovery.Join": errorOf(discovery.Join(nil, "test")),
 		"Redeem":         invite.Token{}.Redeem(t.Context(), nil, nil),
 		"LinkTo":         errorOf(invite.LinkTo(t.Context(), nil, "")),

@@ -195,6 +195,7 @@ func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	require.NoError(t, err)
 	t.Cleanup(func() { h.Close() })
 	cfg := DefaultConfig("test")
+	cfg.PullOnly = true
 	change(&cfg)
 	r, err := newReplica(h, nil, cfg, false)
 	require.NoError(t, err)

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
-	"github.com/p2pnode/p2pnode/gossipstate/deep"
 )
 
 // A call of a kind may take kindTimeout, or kindSlack times what its rate promises if that is longer. Guesses.

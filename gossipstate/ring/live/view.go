@@ -84,9 +84,9 @@ func (r *Ring) Lookup(key []byte, replicas int) Placement {
 
 // clone copies the lists of p with one allocation.
 func (p *Placement) clone() Placement {
-	copied, all := *p, slices.Concat(p.Owners, p.Serving, p.Writers)
+	copied, all := *p, make([]peer.ID, len(p.Owners)+len(p.Serving)+len(p.Writers))
 	for _, list := range []*[]peer.ID{&copied.Owners, &copied.Serving, &copied.Writers} {
-		if n := len(*list); n > 0 {
+		if n := copy(all, *list); n > 0 {
 			*list, all = all[:n:n], all[n:]
 		}
 	}
