@@ -28,13 +28,7 @@ type Info struct {
 	Authorities []peer.ID // the nodes whose access lists define who may join; nil in a non-private network
 
 	MaxClockSkew time.Duration // the clock difference at which the node warns
-
-	node *Node
 }
-
-// Node returns the node that i describes, or nil if i did not come from Node.Info. Package api uses it to reach a node behind a
-// wrapper.
-func (i Info) Node() *Node { return i.node }
 
 // Peer describes a connected libp2p peer.
 type Peer struct {

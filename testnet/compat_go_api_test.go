@@ -36,9 +36,14 @@ func TestCompatGoAPI(t *testing.T) {
 	require.Empty(t, absent, "documented names that do not exist")
 	upgrading, err := os.ReadFile(filepath.Join("..", "docs", "upgrading.md"))
 	require.NoError(t, err)
+	announced := map[string]bool{}
+	for _, match := range regexp.MustCompile("`([\\w.]+)` (?:is gone|now takes|now returns)").FindAllSubmatch(upgrading, -1) {
+		announced[string(match[1])] = true
+	}
 	isAnnounced := func(line string) bool {
 		name, _, _ := strings.Cut(line, " ")
-		return strings.Contains(string(upgrading), "`"+filepath.Base(name)+"` is gone")
+		name = filepath.Base(name)
+		return announced[name] || announced[strings.TrimSuffix(name, filepath.Ext(name))] // a type stands for its members
 	}
 	requireKept(t, slices.DeleteFunc(strings.Split(strings.TrimSpace(string(released)), "\n"), isAnnounced), current)
 }

@@ -61,7 +61,7 @@ func startEmbedded(t *testing.T, works bool, work *node.WorkOptions, peers ...st
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, e.Close()) })
 	require.NoError(t, e.Join(t.Context(), peers...))
-	server, err := api.New(api.Of(e.Node), api.Config{Listen: e.listen, Stop: func() {}, Logger: slog.Default()})
+	server, err := api.New(e.Node, api.Config{Listen: e.listen, Stop: func() {}, Logger: slog.Default()})
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	done := make(chan error)

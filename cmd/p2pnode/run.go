@@ -124,7 +124,7 @@ func (a *app) localAPI(listen string) (string, error) {
 
 // listenAPI opens the API, so that a fault shows before the node takes part in anything.
 func listenAPI(n *node.Node, cfg api.Config) (*api.Server, error) {
-	server, err := api.New(api.Of(n), cfg)
+	server, err := api.New(n, cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func run(ctx context.Context, listen string, peers ...string) error {
 	if err := n.Join(ctx, peers...); err != nil {
 		return err
 	}
-	server, err := api.New(api.Of(n), api.Config{Listen: listen, Stop: stop, Logger: slog.Default()})
+	server, err := api.New(n, api.Config{Listen: listen, Stop: stop, Logger: slog.Default()})
 	if err != nil {
 		return err
 	}

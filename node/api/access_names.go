@@ -15,11 +15,11 @@ import (
 
 // namedMembers returns the members, including those of the access list that have a name but no state on this node.
 func (s *Server) namedMembers(ctx context.Context) ([]replica.Member, error) {
-	members, err := s.node.Members(ctx)
+	members, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	list, err := s.node.Access(ctx)
+	list, err := s.node.Replica().Access(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

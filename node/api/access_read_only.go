@@ -19,11 +19,7 @@ func (c *AccessChange) checkReadOnly() error {
 }
 
 func (s *Server) grantReadOnly(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
-	n, err := s.fullNode()
-	if err != nil {
-		return err
-	}
-	done, err := n.GrantReadOnly(ctx, id, node.ReadOnlyOptions{DryRun: c.DryRun, Force: c.Force})
+	done, err := s.node.GrantReadOnly(ctx, id, node.ReadOnlyOptions{DryRun: c.DryRun, Force: c.Force})
 	out.Changed = done.Changed
 	out.Rule = &RuleReport{
 		Topics: list(done.Topics, func(t node.TopicRemoval) RuleTopic {
@@ -38,16 +34,14 @@ func (s *Server) grantReadOnly(ctx context.Context, c *AccessChange, id peer.ID,
 	return err
 }
 
-func (s *Server) isReadOnly(id peer.ID) bool { return s.full != nil && s.full.Replica().ReadOnly(id) }
-
 // explainReadOnly replaces the hint of a refused change on a read-only member, which no write rule can help.
 func (s *Server) explainReadOnly(e *Error) {
 	if e.Code != node.CodeNotAllowed && e.Code != node.CodeNotAClient {
 		return
 	}
-	if self := s.node.Info().ID; s.isReadOnly(self) {
+	if self := s.node.Info().ID; s.node.Replica().ReadOnly(self) {
 		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
-		if s.full.Replica().IsReader() {
+		if s.node.Replica().IsReader() {
 			e.Hint = "this node is a reader: use a member instead"
 		}
 	}

@@ -25,20 +25,9 @@ type RuleTopic struct {
 	Revealed int    `json:"revealed" doc:"hidden values that readers see again"`
 }
 
-// ruleChanger is a Node that can count the keys under a write rule, as the one returned by Of can.
-type ruleChanger interface {
-	ChangeWriteRule(context.Context, replica.RuleChange, node.RuleOptions) (node.RuleResult, error)
-}
-
-var _ ruleChanger = ofNode{}
-
 func (s *Server) changeRule(ctx context.Context, c *AccessChange, writer peer.ID, out *AccessOutcome) error {
 	change := replica.RuleChange{Prefix: *c.Write, Writer: writer, Revoke: c.Do == "revoke", DropKeys: c.DropKeys}
-	n, ok := extension[ruleChanger](s, !c.DryRun)
-	if !ok {
-		return s.editAccess(ctx, change.Edit, out)
-	}
-	done, err := n.ChangeWriteRule(ctx, change, node.RuleOptions{DryRun: c.DryRun, Force: c.Force})
+	done, err := s.node.ChangeWriteRule(ctx, change, node.RuleOptions{DryRun: c.DryRun, Force: c.Force})
 	out.Changed = done.Changed
 	out.addCounts(done)
 	return err

@@ -33,19 +33,8 @@ type AdoptConflict struct {
 	Removed bool `json:"removed,omitempty" doc:"the saved value was removed without a tombstone; owner is its owner"`
 }
 
-// adopter is a Node that can adopt an export, as the one returned by Of can.
-type adopter interface {
-	Adopt(replica.AdoptOptions) *replica.Adoption
-}
-
-func (n ofNode) Adopt(o replica.AdoptOptions) *replica.Adoption { return n.Replica().Adopt(o) }
-
 // adopt writes the keys of an export as the node's own, and fills in report.
 func (s *Server) adopt(ctx context.Context, in *ExportReader, o replica.AdoptOptions, report *ImportReport) error {
-	n, ok := extension[adopter](s, false)
-	if !ok {
-		return invalid("query.adopt", "true", "is not supported by this node")
-	}
 	select {
 	case <-s.node.Ready():
 	default:
@@ -57,7 +46,7 @@ func (s *Server) adopt(ctx context.Context, in *ExportReader, o replica.AdoptOpt
 		return err
 	}
 	in.Options.Keep = func(_, key string) bool { return strings.HasPrefix(key, prefix) }
-	adoption := n.Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun, Overwrite: o.Overwrite})
+	adoption := s.node.Replica().Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun, Overwrite: o.Overwrite})
 	if err := report.eachLine(in, func(snapshot *replica.Snapshot) error {
 		if err := adoption.Add(snapshot); err != nil {
 			return report.take(in.Line(), snapshot, "", err)
@@ -138,8 +127,5 @@ func (s *Server) failAdopt(err error) *Error {
 
 // budgetNote names the node's memory budget, for the end of a message.
 func (s *Server) budgetNote() string {
-	if s.full == nil {
-		return ""
-	}
-	return fmt.Sprintf(" of %d MiB", s.full.Replica().MaxMemory()>>20)
+	return fmt.Sprintf(" of %d MiB", s.node.Replica().MaxMemory()>>20)
 }

@@ -19,7 +19,7 @@ import (
 // confirmation is the wait of one write.
 type confirmation struct {
 	s        *Server
-	topic    *replica.Topic // nil if the server has no full node
+	topic    *replica.Topic // nil if the node is not on the topic
 	holders  int            // negative for all
 	began    time.Time      // of the write
 	deadline time.Time
@@ -34,7 +34,7 @@ func (s *Server) beginWait(ctx context.Context, topic, wait, timeout string, dry
 	if wait == "" || dryRun {
 		return nil, nil
 	}
-	c := &confirmation{s: s, topic: s.fullTopic(topic), holders: -1, deadline: time.Now().Add(limit)}
+	c := &confirmation{s: s, topic: s.topicOrNil(topic), holders: -1, deadline: time.Now().Add(limit)}
 	states := []replica.ContactState{replica.ContactCurrent}
 	if wait != "all" {
 		c.holders, _ = strconv.Atoi(wait) // the pattern admits digits only
@@ -63,14 +63,14 @@ func (c *confirmation) limit(ctx context.Context) (context.Context, context.Canc
 
 // awaitEffect waits for the holders to store version v, and checks that txn has taken effect. The detail of an error
 // begins with done.
-func (c *confirmation) awaitEffect(ctx context.Context, t Topic, v gossipstate.Version, txn replica.Txn, done string,
+func (c *confirmation) awaitEffect(ctx context.Context, t *replica.Topic, v gossipstate.Version, txn replica.Txn, done string,
 ) (*Wait, *Error) {
 	seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, v, n) }
 	w, unseen := c.awaitHolders(ctx, seen, done)
-	if unseen != nil || c.topic == nil {
-		return w, unseen
+	if unseen != nil {
+		return nil, unseen
 	}
-	err := c.topic.CheckEffect(ctx, txn, c.began)
+	err := t.CheckEffect(ctx, txn, c.began)
 	if beaten, ok := errors.AsType[*replica.BeatenError](err); ok {
 		e := problem(node.CodeWriteBeaten, done+", but "+beaten.Error(), "repeat the write to overwrite that")
 		e.Key = clip(beaten.Keys[0])

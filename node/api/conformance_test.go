@@ -52,7 +52,7 @@ type contract struct {
 }
 
 var apiContract = sync.OnceValue(func() *contract {
-	s, err := New(newFakeNode(), Config{Listen: "unix:none", Stop: func() {}, Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(idleNode, Config{Listen: "unix:none", Stop: func() {}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		panic(err)
 	}

@@ -53,9 +53,6 @@ func (s *Server) openConsul() (err error) {
 	if s.cfg.Consul == "" {
 		return nil
 	}
-	if _, err := s.fullNode(); err != nil {
-		return err
-	}
 	e := s.cfg.consulEndpoint()
 	s.consulOn, err = listenOn(e, s.cfg.Consul)
 	if failed, ok := errors.AsType[*ListenError](err); ok {
@@ -75,11 +72,11 @@ type consulHandler interface {
 
 func (s *Server) consulRoutes() consulHandler {
 	cfg := consul.Config{
-		Source: s.full.Services(), Datacenter: cmp.Or(s.cfg.ConsulDatacenter, "dc1"), Coordinates: s.full.Coordinates,
-		Topic: s.fullTopic(""), KeyPrefixes: s.cfg.ConsulKV, IgnoreConsistent: s.cfg.ConsulIgnoreConsistent, Permit: permitConsul,
+		Source: s.node.Services(), Datacenter: cmp.Or(s.cfg.ConsulDatacenter, "dc1"), Coordinates: s.node.Coordinates,
+		Topic: s.topicOrNil(""), KeyPrefixes: s.cfg.ConsulKV, IgnoreConsistent: s.cfg.ConsulIgnoreConsistent, Permit: permitConsul,
 	}
 	if s.cfg.ConsulRegister {
-		cfg.Registry = s.full.Services()
+		cfg.Registry = s.node.Services()
 	}
 	return consul.New(cfg)
 }

@@ -42,7 +42,7 @@ func serveConsul(t *testing.T, listen string) consulListener {
 	cfg.Consul, cfg.TokenFile, cfg.TokenStore = listen, tokenFile(t), filepath.Join(dir, "tokens")
 	cfg.ConsulKV, cfg.ConsulRegister = []string{"app/", "web/", "~/"}, true
 	cfg.CertFile, cfg.KeyFile, trust.RootCAs = certificate(t, trust.ServerName)
-	s, err := New(Of(n), cfg)
+	s, err := New(n, cfg)
 	require.NoError(t, err)
 	require.NoError(t, s.Listen())
 	ctx, stop := context.WithCancel(t.Context())

@@ -219,6 +219,13 @@ func inSeconds(d *time.Duration) *float64 {
 	return &seconds
 }
 
+func memberStoryOf(m Member, story []replica.Transition, phi []float64) MemberStory {
+	return MemberStory{
+		Member: m, Story: list(story, transitionOf), PhiInterval: node.PhiEvery.Seconds(),
+		PhiHistory: list(phi, func(phi float64) float64 { return min(finite(phi), maxPhi) }),
+	}
+}
+
 func transitionOf(t replica.Transition) Transition {
 	return Transition{
 		ID: text(t.ID), Name: t.Name, From: t.From, To: t.To, Phi: min(finite(t.Phi), maxPhi),

@@ -16,9 +16,8 @@
 //
 // # The server
 //
-// A program that embeds a node serves its API with [New] and [Of]. A [Server] accepts any implementation of the interfaces [Node],
-// [Topic] and [Jobs], and a wrapper around the result of Of also gets every route. The files client_*.go hold the client, and
-// routes_*.go the server.
+// A program that embeds a node serves its API with [Start], or with [New] for other listeners. The files client_*.go hold the client,
+// and routes_*.go the server.
 //
 // # The protocol
 //

@@ -184,7 +184,7 @@ func TestNoRoutePanicsOnAnyKindOfNode(t *testing.T) {
 func callEveryRoute(t *testing.T, n *node.Node, peer string) {
 	var log bytes.Buffer // the handler locks it
 	socket := filepath.Join(sockettest.Dir(t), "api.sock")
-	server, err := New(Of(n), Config{Listen: "unix:" + socket, Stop: func() {}, Logger: unqueued(slog.NewTextHandler(&log, nil))})
+	server, err := New(n, Config{Listen: "unix:" + socket, Stop: func() {}, Logger: unqueued(slog.NewTextHandler(&log, nil))})
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	ctx, cancel := context.WithCancel(t.Context())

@@ -56,7 +56,7 @@ func startNode(ctx context.Context) (addr string, stop func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	server, err := api.New(api.Of(n), api.Config{
+	server, err := api.New(n, api.Config{
 		Listen: "unix:" + filepath.Join(dir, "api.sock"),
 		Logger: slog.Default(),
 		Stop:   func() { go n.Close() },

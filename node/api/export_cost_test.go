@@ -62,7 +62,7 @@ func TestEndlessInputIsRefusedAtItsLimit(t *testing.T) {
 func TestImportStopsReadingWhenTheClientLeaves(t *testing.T) {
 	t.Parallel()
 	export := lines(exportOf(t, inParts(t)))
-	s, err := New(newFakeNode(), config(t, "unix:none"))
+	s, err := New(labNode(t, "n1"), config(t, "unix:none"))
 	require.NoError(t, err)
 	ctx, leave := context.WithCancel(t.Context())
 	rest := &endless{text: strings.Replace(export[1], `"version":"1"`, `"version":"2"`, 1), onRead: leave}

@@ -51,10 +51,11 @@ func reencoded(t *testing.T, export, indent string) string {
 
 func TestAnExportIsReadInEverySavedForm(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	s, owners := importable(t)
+	export := exportOf(t, owners...)
 	want, err := s.client.Import(t.Context(), strings.NewReader(export), true)
 	require.NoError(t, err)
-	require.Equal(t, 3, want.Applied)
+	require.Equal(t, [2]int{2, 1}, [2]int{want.Applied, want.Stale})
 	for name, form := range map[string]string{
 		"BOM and CRLF": "\ufeff" + strings.ReplaceAll(export, "\n", "\r\n"),
 		"UTF-16":       utf16(t, export),
@@ -73,6 +74,7 @@ func TestAnExportIsReadInEverySavedForm(t *testing.T) {
 		require.Equal(t, want, got, name)
 	}
 
+	_, export = threeOwners(t)
 	packed := gzipped(t, export)
 	owners, bad, err := readExport(strings.NewReader(packed[:len(packed)-30]))
 	require.NoError(t, err)
@@ -85,7 +87,7 @@ func TestAnExportIsReadInEverySavedForm(t *testing.T) {
 
 func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	s, export := serve(t, labNode(t, "n1")), exportOf(t)
 	neverEnding := func(text string) io.Reader {
 		r, w := io.Pipe()
 		t.Cleanup(func() { w.Close() })
@@ -110,7 +112,7 @@ func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
 	} {
 		cfg := config(t, "tcp://127.0.0.1:0")
 		cfg.TokenFile = write(t, "tokens", form)
-		s, err := New(newFakeNode(), cfg)
+		s, err := New(idleNode, cfg)
 		require.NoError(t, err, "%q", form)
 		refused := callWithToken(t.Context(), handlerOf(s), "secret", "POST /v1/stop", "")
 		require.Contains(t, refused.problem(t).Detail, "token ci has scope read", "%q", form)
@@ -119,7 +121,7 @@ func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
 
 func TestAnInvalidHeaderValueIsNotAConnectionFailure(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	_, badType := s.client.Set(t.Context(), "k", nil, WriteOptions{ContentType: "text/plain\r"})
 	_, badToken := s.client.WithToken("sec\nret").Node(t.Context())
 	for header, err := range map[string]error{"Content-Type": badType, "Authorization": badToken} {

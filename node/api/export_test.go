@@ -22,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
@@ -63,27 +64,50 @@ func inParts(t testing.TB) *replica.Snapshot {
 	return snapshotOf(t, 3, m...)
 }
 
-// exporting starts a server whose node exports three owners, and returns it with the export.
-func exporting(t *testing.T) (*served, string) {
-	n := newFakeNode()
-	n.exports.snapshots = []*replica.Snapshot{
+// threeOwners returns three states on the topic main, and their export.
+func threeOwners(t *testing.T) ([]*replica.Snapshot, string) {
+	owners := []*replica.Snapshot{
 		snapshotOf(t, 1, someKeys()...), snapshotOf(t, 2, gossipstate.Mutation{Key: "a", Value: []byte("1")}), inParts(t),
 	}
-	s := serve(t, n)
-	var out bytes.Buffer
-	require.NoError(t, s.client.Export(t.Context(), "", &out))
-	return s, out.String()
+	return owners, exportOf(t, owners...)
 }
 
-// exportOf returns the export of a node that has only the given owner.
-func exportOf(t testing.TB, owner *replica.Snapshot) string {
-	n := newFakeNode()
-	n.exports.snapshots = []*replica.Snapshot{owner}
-	s, err := New(n, config(t, "unix:none"))
+// exportOf returns the export of a node that has only the given owners.
+func exportOf(t testing.TB, owners ...*replica.Snapshot) string {
+	var out strings.Builder
+	require.NoError(t, whitebox.WriteSnapshots(&out, idleNode.Info(), replica.ExportOptions{}, func(yield func(*replica.Snapshot, error) bool) {
+		for _, owner := range owners {
+			if !yield(owner, nil) {
+				return
+			}
+		}
+	}))
+	return out.String()
+}
+
+// exported returns the states that c exports.
+func exported(t *testing.T, c *Client, prefix string) []*replica.Snapshot {
+	t.Helper()
+	var out bytes.Buffer
+	require.NoError(t, c.Export(t.Context(), prefix, &out))
+	owners, bad, err := readExport(&out)
 	require.NoError(t, err)
-	response := recorderWithDeadline{httptest.NewRecorder()}
-	handlerOf(s).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost/v1/export", nil))
-	return response.Body.String()
+	require.Empty(t, bad)
+	return owners
+}
+
+// importable serves a node, and returns three states that it can import. The first is its own, by which it recognizes its network.
+// The others are new to it: those of a stopped node on the topics members and main, where that node has set k.
+func importable(t *testing.T) (*served, []*replica.Snapshot) {
+	s, other := serve(t, labNode(t, "n1")), serve(t, labNode(t, "n2"))
+	set(t, other.client, "k", "v")
+	for i := range 5 { // enough for two updates
+		set(t, other.client, fmt.Sprint("large/", i), strings.Repeat("x", wire.MaxValue))
+	}
+	owners := append(exported(t, s.client, "")[:1], exported(t, other.client.WithTopic("main"), "")...)
+	require.Len(t, owners, 3)
+	require.NoError(t, other.node.Close())
+	return s, owners
 }
 
 type recorderWithDeadline struct{ *httptest.ResponseRecorder }
@@ -120,12 +144,12 @@ func readExport(in io.Reader) (owners []*replica.Snapshot, bad []string, err err
 
 func TestExportIsReadBackAsItWasSigned(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	signed, export := threeOwners(t)
 	require.Len(t, lines(export), 5)
 	owners, bad, err := readExport(iotest.OneByteReader(strings.NewReader(export)))
 	require.NoError(t, err)
 	require.Empty(t, bad)
-	require.Equal(t, s.node.exports.snapshots, owners)
+	require.Equal(t, signed, owners)
 	require.Len(t, owners[2].Updates(), 2, "it takes two parts")
 	require.Regexp(t, `^\{"schema":"p2pnode.export/v1","network":"lab","topic":"","prefix":"","node":"12D3KooW\w+","exported":"20\d\d-.*Z"\}\n$`, lines(export)[0])
 	require.Regexp(t, `^\{"schema":"p2pnode.update/v1","network":"lab","topic":"main","owner":"12D3KooW\w+","generation":"1152921504606846976","version":"1","heard":"1795000000000","updates":\["[^"]+"\]\}\n$`, lines(export)[2])
@@ -148,11 +172,18 @@ func TestLargestOwnerFitsInOneExportLine(t *testing.T) {
 	require.Equal(t, owner.Updates(), read[0].Updates())
 }
 
-func TestExportPassesTopicAndPrefixToTheNode(t *testing.T) {
+func TestExportSelectsByTopicAndPrefix(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	require.NoError(t, s.client.WithTopic("extra").Export(t.Context(), "app/", io.Discard))
-	require.Equal(t, []replica.ExportOptions{{Topic: "extra", Prefix: "app/"}}, s.node.exports.asked)
+	s := serve(t, labNode(t, "n1"))
+	extra := s.client.WithTopic("extra")
+	set(t, s.client, "app/k", "1")
+	set(t, extra, "app/k", "2")
+	var topics []string
+	for _, owner := range exported(t, extra, "app/") {
+		topics = append(topics, owner.Topic())
+	}
+	require.Equal(t, []string{"members", "extra"}, topics)
+	require.Empty(t, exported(t, extra, "other/"))
 	err := s.client.WithTopic("none").Export(t.Context(), "", io.Discard)
 	require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
 	require.Equal(t, http.StatusUnprocessableEntity, s.raw("GET", "/v1/export?owner=n1", "").status)
@@ -161,15 +192,18 @@ func TestExportPassesTopicAndPrefixToTheNode(t *testing.T) {
 
 func TestTruncatedExportIsAnError(t *testing.T) {
 	t.Parallel()
-	s, _ := exporting(t)
-	s.node.exports.err = replica.ErrStopped
+	s := serve(t, labNode(t, "n1"))
+	require.ErrorIs(t, s.client.Export(t.Context(), "", failing{}), errFailing)
+	require.NoError(t, s.node.Close())
+	require.ErrorIs(t, s.client.Export(t.Context(), "", io.Discard), apiclient.ErrStreamEnded)
+
+	owners, _ := threeOwners(t)
 	var out bytes.Buffer
-	err := s.client.Export(t.Context(), "", &out)
-	require.ErrorIs(t, err, apiclient.ErrStreamEnded)
+	err := whitebox.WriteSnapshots(&out, idleNode.Info(), replica.ExportOptions{}, sending(replica.ErrStopped, owners...)(t.Context()))
+	require.ErrorIs(t, err, replica.ErrStopped)
 	_, bad, err := readExport(&out)
 	require.NoError(t, err)
 	require.Equal(t, []string{"line 4: the end of the file is missing: export again, or use the lines that are present"}, bad)
-	require.ErrorIs(t, s.client.Export(t.Context(), "", failing{}), errFailing)
 }
 
 var errFailing = errors.New("no room")
@@ -181,7 +215,7 @@ func (failing) Read([]byte) (int, error)  { return 0, errFailing }
 
 func TestInvalidExportLinesAreReported(t *testing.T) {
 	t.Parallel()
-	_, export := exporting(t)
+	_, export := threeOwners(t)
 	edit := func(line int, change func(string) string) string {
 		all := lines(export)
 		all[line-1] = change(all[line-1])
@@ -269,27 +303,30 @@ func TestNoBitOfAnExportedOwnerCanBeChanged(t *testing.T) {
 
 func TestImportReportsTheResultOfEachLine(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
-	all := lines(export)
+	s, owners := importable(t)
+	all := lines(exportOf(t, slices.Insert(owners, 1, snapshotOf(t, 2, gossipstate.Mutation{Key: "a"}))...))
 	all[2] = strings.Replace(all[2], `"version":"1"`, `"version":"9"`, 1)
-	results := map[string]replica.ImportResult{
-		s.node.exports.snapshots[0].Owner().String(): replica.ImportStale, s.node.exports.snapshots[2].Owner().String(): replica.ImportApplied,
+	for _, dryRun := range []bool{true, false} {
+		_, err := s.client.Get(t.Context(), "k", "")
+		require.Equal(t, node.CodeNotFound, codeOf(t, err))
+		report, err := s.client.Import(t.Context(), strings.NewReader(strings.Join(all, "")), dryRun)
+		require.NoError(t, err)
+		require.False(t, report.Complete())
+		require.Equal(t, ImportReport{
+			Schema: "p2pnode.import/v1", DryRun: dryRun, Network: "lab", Applied: 2, Stale: 1, Bad: 1,
+			Problems: []ImportProblem{{Line: 3, Result: "bad", Detail: "version: the digest has 1, not 9"}},
+		}, report)
 	}
-	s.node.exports.take = func(s *replica.Snapshot) (replica.ImportResult, error) { return results[s.Owner().String()], nil }
-	report, err := s.client.Import(t.Context(), strings.NewReader(strings.Join(all, "")), false)
-	require.NoError(t, err)
-	require.False(t, report.Complete())
-	require.Equal(t, ImportReport{
-		Schema: "p2pnode.import/v1", Network: "lab", Applied: 1, Stale: 1, Bad: 1,
-		Problems: []ImportProblem{{Line: 3, Result: "bad", Detail: "version: the digest has 1, not 9"}},
-	}, report)
-	require.Equal(t, []bool{false}, s.node.exports.dryRuns)
-	require.Equal(t, s.node.exports.snapshots[2:], s.node.exports.taken)
+	require.Equal(t, "v", s.raw("GET", "/v1/state/k?raw=true", "").body)
+
+	require.NoError(t, s.node.Close())
+	_, err := s.client.Import(t.Context(), strings.NewReader(strings.Join(all, "")), false)
+	require.Equal(t, node.CodeStopped, codeOf(t, err))
 }
 
 func TestImportSuggestsAFixForEachRejection(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	owner := snapshotOf(t, 1, someKeys()...)
 	for _, tt := range []struct {
 		result replica.ImportResult
 		err    error
@@ -301,44 +338,38 @@ func TestImportSuggestsAFixForEachRejection(t *testing.T) {
 		{replica.ImportRefused, gossipstate.ErrLimit, ImportProblem{Result: "refused", Detail: gossipstate.ErrLimit.Error()}},
 		{"", &replica.UnknownTopicError{Topic: "main"}, ImportProblem{Result: "unknown_topic", Detail: "p2pnode topics join main"}},
 	} {
-		s.node.exports.take = func(*replica.Snapshot) (replica.ImportResult, error) { return tt.result, tt.err }
-		report, err := s.client.Import(t.Context(), strings.NewReader(export), true)
+		reported, err := whitebox.ReportLine(2, owner, tt.result, tt.err)
 		require.NoError(t, err)
-		require.True(t, report.DryRun)
-		require.Len(t, report.Problems, 3)
+		report := reported.(*ImportReport)
+		require.Len(t, report.Problems, 1)
 		p := report.Problems[0]
 		require.Equal(t, tt.want.Result, p.Result)
 		require.Equal(t, 2, p.Line)
 		require.Equal(t, "main", p.Topic)
-		require.Equal(t, s.node.exports.snapshots[0].Owner().String(), p.Owner)
+		require.Equal(t, owner.Owner().String(), p.Owner)
 		require.Contains(t, p.Detail, tt.want.Detail)
 		counts := map[replica.ImportResult]int{
 			replica.ImportStale: report.Stale, replica.ImportForgotten: report.Forgotten, replica.ImportOwnerUnknown: report.OwnerUnknown,
 			replica.ImportOwnChanged: report.OwnChanged, replica.ImportRefused: report.Refused,
 			"unknown_topic": report.UnknownTopic, "bad": report.Bad,
 		}
-		require.Equal(t, 3, counts[replica.ImportResult(tt.want.Result)], tt.want.Result)
+		require.Equal(t, 1, counts[replica.ImportResult(tt.want.Result)], tt.want.Result)
 	}
-	s.node.exports.take = func(*replica.Snapshot) (replica.ImportResult, error) { return "", replica.ErrStopped }
-	_, err := s.client.Import(t.Context(), strings.NewReader(export), false)
-	require.Equal(t, node.CodeStopped, codeOf(t, err))
+	_, err := whitebox.ReportLine(2, owner, "", replica.ErrStopped)
+	require.ErrorIs(t, err, replica.ErrStopped)
 }
 
-// This also applies to a truncated export, because its complete lines are imported.
-func TestImportFailsIfItCannotBeStored(t *testing.T) {
+func TestImportThatCannotBeStoredIsExplained(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
-	s.node.exports.unstored = fmt.Errorf("%w: %w", replica.ErrNotStored, syscall.ENOSPC)
-	for _, text := range []string{export, export[:len(export)-10]} {
-		_, err := s.client.Import(t.Context(), strings.NewReader(text), false)
-		require.Equal(t, node.CodeDiskFull, codeOf(t, err))
-		require.ErrorContains(t, err, "the imported state is in memory, but not on disk: no space left")
-	}
+	err := internals(t, idleNode).FailFlush(fmt.Errorf("%w: %w", replica.ErrNotStored, syscall.ENOSPC))
+	require.Equal(t, node.CodeDiskFull, codeOf(t, err))
+	require.ErrorContains(t, err, "the imported state is in memory, but not on disk: no space left")
 }
 
 func TestImportOfInvalidFileChangesNothing(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	s, owners := importable(t)
+	export := exportOf(t, owners...)
 	for _, tt := range []struct{ export, want string }{
 		{"", "the file is empty"},
 		{"teal", "ends too early"},
@@ -349,14 +380,14 @@ func TestImportOfInvalidFileChangesNothing(t *testing.T) {
 		require.Equal(t, node.CodeBadExport, codeOf(t, err))
 		require.ErrorContains(t, err, "line 1: "+tt.want)
 	}
-	require.Empty(t, s.node.exports.taken)
+	require.Equal(t, node.CodeNotFound, s.raw("GET", "/v1/state/k", "").code())
 	_, err := s.client.Import(t.Context(), failing{}, false)
 	require.ErrorIs(t, err, errFailing)
 }
 
 func TestImportListsAHundredProblemsAndCountsTheRest(t *testing.T) {
 	t.Parallel()
-	s, export := exporting(t)
+	s, export := serve(t, labNode(t, "n1")), exportOf(t)
 	all := lines(export)
 	text := all[0] + strings.Repeat("{}\n", 250) + `{"schema":"p2pnode.export-end/v1","owners":"250"}` + "\n"
 	report, err := s.client.Import(t.Context(), strings.NewReader(text), false)

@@ -17,10 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
+	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
@@ -29,20 +32,28 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(patient{m}) }
 
-// patient waits up to a minute after the tests for goroutines to exit, because goleak waits less than half a second.
+// patient provides idleNode. After the tests, it waits up to a minute for goroutines to exit, because goleak waits less than half a
+// second.
 type patient struct{ *testing.M }
 
 func (p patient) Run() int {
+	var err error
+	if idleNode, err = node.New(labConfig("idle"), node.Options{Version: "0.1.0"}); err != nil {
+		panic(err)
+	}
 	code := p.M.Run()
+	if err := idleNode.Close(); err != nil {
+		panic(err)
+	}
 	for began := time.Now(); code == 0 && goleak.Find() != nil && time.Since(began) < time.Minute; {
 	}
 	return code
 }
 
-// served is a server on a Unix socket, with its fake node and a client.
+// served is a server on a Unix socket, with its node and a client.
 type served struct {
 	t      *testing.T
-	node   *fakeNode
+	node   *node.Node
 	server *Server
 	client *Client
 	socket string
@@ -59,7 +70,7 @@ func config(t testing.TB, addr string) Config {
 }
 
 // serve starts a server for n and stops it when the test ends.
-func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
+func serve(t *testing.T, n *node.Node, allowHosts ...string) *served {
 	t.Helper()
 	s := &served{
 		t: t, node: n, socket: filepath.Join(sockettest.Dir(t), "api.sock"),
@@ -84,6 +95,50 @@ func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
 		require.NoError(t, <-s.done)
 	})
 	return s
+}
+
+// replace makes h answer the GET requests for path. The pattern has a host, and so takes precedence over the server's own.
+func replace(s *Server, path string, h func(huma.Context)) {
+	whitebox.ServerOf(s).Routes.HandleFunc("GET localhost"+path, func(w http.ResponseWriter, r *http.Request) {
+		h(humago.NewContext(&huma.Operation{}, r, w))
+	})
+}
+
+// sending returns a source that yields items, and then ends with failure or, if that is nil, stays open.
+func sending[T any](failure error, items ...T) whitebox.Source[T] {
+	return func(ctx context.Context) iter.Seq2[T, error] {
+		return func(yield func(T, error) bool) {
+			for _, item := range items {
+				if !yield(item, nil) {
+					return
+				}
+			}
+			if failure != nil {
+				yield(*new(T), failure)
+				return
+			}
+			<-ctx.Done()
+		}
+	}
+}
+
+// onWire encodes v as the response of route, and checks it against the OpenAPI document. It returns what a client decodes, and the
+// text.
+func onWire[T any](t *testing.T, route string, v any) (decoded T, text string) {
+	t.Helper()
+	var b bytes.Buffer
+	require.NoError(t, whitebox.Encode(&b, v))
+	require.NoError(t, apiContract().check(route, http.StatusOK, "application/json", b.Bytes()))
+	require.NoError(t, whitebox.Decode(b.Bytes(), &decoded))
+	return decoded, b.String()
+}
+
+// internals returns the internals of a server for n that does not listen.
+func internals(t *testing.T, n *node.Node) whitebox.Server {
+	t.Helper()
+	s, err := New(n, config(t, "unix:none"))
+	require.NoError(t, err)
+	return whitebox.ServerOf(s)
 }
 
 // answer is the response to a raw request.

@@ -81,21 +81,20 @@ func probeOperation(api huma.API, name, summary string) huma.Operation {
 	return op
 }
 
-// loopWatcher is an optional method of a Node. See replica.Replica.Stuck.
-type loopWatcher interface{ Stuck() error }
-
-func (n ofNode) Stuck() error { return n.Replica().Stuck() }
-
 // livez checks only that this process answers and that its event loop runs, because a restart fixes no other problem.
 func (s *Server) livez(context.Context, *struct{}) (*healthOutput, error) {
-	up := time.Since(s.node.Info().Started).Round(time.Second)
-	process := node.Check{Name: "process", Status: node.CheckOK, Detail: fmt.Sprintf("pid %d, up %s", os.Getpid(), up)}
-	if n, ok := extension[loopWatcher](s, false); ok {
-		if err := n.Stuck(); err != nil {
-			process.Status, process.Detail, process.Hint = node.CheckFail, err.Error(), "check the node's disk, and restart the node"
+	return probeResult([]node.Check{processCheck(s.node.Info().Started, s.node.Replica().Stuck())}), nil
+}
+
+// processCheck returns the check of /livez. stuck is the result of replica.Replica.Stuck.
+func processCheck(started time.Time, stuck error) node.Check {
+	if stuck != nil {
+		return node.Check{
+			Name: "process", Status: node.CheckFail, Detail: stuck.Error(), Hint: "check the node's disk, and restart the node",
 		}
 	}
-	return probeResult([]node.Check{process}), nil
+	up := time.Since(started).Round(time.Second)
+	return node.Check{Name: "process", Status: node.CheckOK, Detail: fmt.Sprintf("pid %d, up %s", os.Getpid(), up)}
 }
 
 // healthOutput is a Health with its HTTP status.

@@ -4,18 +4,32 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
+
+// answerProbe makes a probe of s answer with the given checks.
+func answerProbe(s *served, path string, checks ...node.Check) {
+	replace(s.server, path, func(hc huma.Context) {
+		status, body := whitebox.ProbeResult(checks...)
+		hc.SetHeader("Content-Type", "application/json")
+		hc.SetStatus(status)
+		_ = whitebox.Encode(hc.BodyWriter(), body) // the client reports a failure
+	})
+}
 
 func TestLivezIgnoresFailedReadinessChecks(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	n.setReadiness(node.Check{Name: "sync", Status: node.CheckFail, Detail: "no sync with a peer yet"})
-	s := serve(t, n)
+	s := serve(t, idleNode)
+	a := s.raw("GET", "/readyz", "")
+	require.Equal(t, http.StatusServiceUnavailable, a.status)
+	require.Equal(t, "application/json", a.header.Get("Content-Type"))
 	h, err := s.client.Livez(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "ok", h.Status)
@@ -25,14 +39,12 @@ func TestLivezIgnoresFailedReadinessChecks(t *testing.T) {
 
 func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	s := serve(t, n)
+	s := serve(t, idleNode)
 	started := node.Check{Name: "started", Status: node.CheckOK, Detail: "for 3 s"}
 	full := node.Check{Name: "storage", Status: node.CheckFail, Detail: "no space left in /d", Hint: "free some space"}
-	n.setReadiness(started, full)
+	answerProbe(s, "/readyz", started, full)
 	a := s.raw("GET", "/readyz", "")
 	require.Equal(t, http.StatusServiceUnavailable, a.status)
-	require.Equal(t, "application/json", a.header.Get("Content-Type"))
 	require.JSONEq(t, `{"status":"fail","checks":[{"name":"started","status":"ok","detail":"for 3 s"},
 		{"name":"storage","status":"fail","detail":"no space left in /d","hint":"free some space"}]}`, a.body)
 	h, err := s.client.Readyz(t.Context())
@@ -41,7 +53,8 @@ func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
 	require.NotContains(t, err.Error(), "started")
 	require.Len(t, h.Checks, 2, "the answer comes with the error")
 
-	n.setReadiness(started, node.Check{Name: "storage", Status: node.CheckWarn, Detail: "2 MiB free of 1 GiB"})
+	s = serve(t, idleNode)
+	answerProbe(s, "/readyz", started, node.Check{Name: "storage", Status: node.CheckWarn, Detail: "2 MiB free of 1 GiB"})
 	h, err = s.client.Readyz(t.Context())
 	require.NoError(t, err, "a warning does not make it of no use")
 	require.Equal(t, "warn", h.Status)
@@ -50,21 +63,19 @@ func TestReadyzIs503WithTheReasonsWhileACheckFails(t *testing.T) {
 
 func TestHealthReportsWorstStatusAndHints(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	n.health = []node.Check{
+	a := serve(t, idleNode).raw("GET", "/v1/health", "")
+	require.Equal(t, http.StatusOK, a.status, "the question was answered")
+	require.Equal(t, "fail", object(t, a.body)["status"])
+
+	_, body := whitebox.ProbeResult([]node.Check{
 		{Name: "clock", Status: node.CheckWarn, Detail: "+61.0 s", Hint: "turn on NTP"},
 		{Name: "membership", Status: node.CheckOK, Measure: &node.Measure{Name: "members_alive", Value: 12, Warn: 10, Fail: 8}},
 		{Name: "bootstrap", Status: node.CheckFail, Detail: "0 of 1", Lines: []string{"/dns4/b1/tcp/4747: connection refused"}},
-	}
-	s := serve(t, n)
-	a := s.raw("GET", "/v1/health", "")
-	require.Equal(t, http.StatusOK, a.status, "the question was answered")
+	}...)
+	h, text := onWire[Health](t, "GET /v1/health", body)
 	require.JSONEq(t, `{"status":"fail","checks":[{"name":"clock","status":"warn","detail":"+61.0 s","hint":"turn on NTP"},
 		{"name":"membership","status":"ok","measure":{"name":"members_alive","value":12,"warn":10,"fail":8}},
-		{"name":"bootstrap","status":"fail","detail":"0 of 1","lines":["/dns4/b1/tcp/4747: connection refused"]}]}`, a.body)
-	h, err := s.client.Health(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, "fail", h.Status)
+		{"name":"bootstrap","status":"fail","detail":"0 of 1","lines":["/dns4/b1/tcp/4747: connection refused"]}]}`, text)
 	require.Equal(t, "ok", Worst(nil))
 	require.Equal(t, "warn", Worst(h.Checks[:2]))
 }
@@ -131,9 +142,8 @@ func names(checks []Check) (all []string) {
 
 func TestLivezFailsWhileTheEventLoopIsStuck(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	n.stuck = errors.New("the event loop has been blocked for 31s")
-	s := serve(t, n)
+	s := serve(t, idleNode)
+	answerProbe(s, "/livez", whitebox.ProcessCheck(time.Now(), errors.New("the event loop has been blocked for 31s")))
 	require.Equal(t, http.StatusServiceUnavailable, s.raw("GET", "/livez", "").status)
 	h, err := s.client.Livez(t.Context())
 	require.ErrorContains(t, err, "process: the event loop has been blocked for 31s")

@@ -5,16 +5,18 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	_, err := s.client.Set(t.Context(), "k", []byte("first"), WriteOptions{ContentType: "text/x-colour"})
 	require.NoError(t, err)
 	set(t, s.client, "k", "second")
@@ -51,17 +53,20 @@ func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
 
 	_, err = s.client.History(t.Context(), "nothing", "")
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
-	set(t, s.client, "cut", "1")
+	for i := range labConfig("").State.History + 2 {
+		set(t, s.client, "cut", fmt.Sprint(i))
+	}
 	history, err = s.client.History(t.Context(), "cut", "n1")
 	require.NoError(t, err)
 	require.True(t, history.Cut)
-	_, err = s.client.History(t.Context(), "k", "n2")
+	set(t, s.client, "~/k", "own")
+	_, err = s.client.History(t.Context(), "~/k", testPeer(2).String())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err), "another owner's")
 }
 
 func TestHistoryResponseFormat(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "a/b", "1")
 	a := s.raw("GET", "/v1/state/a/b?history=1", "")
 	require.Equal(t, http.StatusOK, a.status, a.body)
@@ -84,7 +89,7 @@ func TestHistoryResponseFormat(t *testing.T) {
 // If a condition fails, nothing is written. This applies to PUT and DELETE, and to shared and owned keys.
 func TestFailedPreconditionReturns412(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for _, key := range []string{"k", "~/k"} {
 		set(t, s.client, key, "1")
 		set(t, s.client, key, "2")
@@ -106,21 +111,20 @@ func TestFailedPreconditionReturns412(t *testing.T) {
 
 func TestLostEventExplainsWhyTheValueLost(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	set(t, s.client, "k", "red")
-	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
-	require.Equal(t, EventSynced, events.one().Kind)
-	topic := s.node.main()
-	topic.mu.Lock()
-	topic.seq++
-	topic.emit(replica.Event{
-		Seq: topic.seq, Kind: replica.Lost, Remote: true, Cause: replica.CauseRumor,
+	s := serve(t, idleNode)
+	lost := replica.Event{
+		Seq: 2, Kind: replica.Lost, Remote: true, Cause: replica.CauseRumor,
 		Old: replica.Value{Key: "k", Owner: testPeer(1), Clock: 1, Value: []byte("red")},
 		New: replica.Value{Key: "k", Owner: testPeer(2), Clock: 1, Value: []byte("teal")},
+	}
+	replace(s.server, "/v1/watch/state", func(hc huma.Context) {
+		whitebox.ServerOf(s.server).RelayState(hc, sending(nil, replica.Event{Seq: 1, Kind: replica.Synced}, lost))
 	})
-	topic.mu.Unlock()
+	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
+	require.Equal(t, EventSynced, events.one().Kind)
 	e := events.one()
 	require.Equal(t, "lost k=red to teal", short(e))
+	require.True(t, e.Remote)
 	require.Equal(t, "same clock, higher id wins", e.Why)
 	require.Equal(t, "rumor", e.Cause)
 }

@@ -88,11 +88,12 @@ func (r *ImportReport) counter(result string) *int {
 }
 
 // takeAll passes every line of the export to the importer.
-func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer Importer) error {
-	held := newHeldLines(importer, in.Options.MaxMemory, func(line int, s *replica.Snapshot) error {
+func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer *replica.Import) error {
+	held := &heldLines{checker: importer, room: in.Options.MaxMemory}
+	held.take = func(line int, s *replica.Snapshot) error {
 		result, err := importer.Add(ctx, s)
 		return r.take(line, s, result, err)
-	})
+	}
 	err := r.eachLine(in, func(s *replica.Snapshot) error { return held.add(ctx, in.Line(), s) })
 	if err == nil && len(held.lines) > 0 {
 		err = replica.ErrForeignExport
@@ -101,8 +102,7 @@ func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer I
 		return problem(node.CodeBadExport, err.Error()+"; nothing was imported",
 			"to copy its keys into this network, use 'p2pnode state import --adopt'; to join its network, use 'p2pnode run --bootstrap'")
 	}
-	if im, ok := importer.(interface{ Transient() replica.Transient }); ok && im.Transient().Keys > 0 {
-		t := im.Transient()
+	if t := importer.Transient(); t.Keys > 0 {
 		r.warn(fmt.Sprintf("keys that will not last, because their owners are not running: %d; they can be dropped from %s on (membership.forget_after)",
 			t.Keys, t.Until.UTC().Format(time.RFC3339)), "keys under ~/ and work/ need their owner; to keep shared keys with state.keep = false, run 'p2pnode state import --adopt'")
 	}

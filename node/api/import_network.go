@@ -10,15 +10,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// networkChecker is an Importer that can recognize the export of another network, as replica.Import can.
-type networkChecker interface {
-	CheckNetwork(ctx context.Context, owner gossipstate.ID) error
-}
-
 // heldLines delays the lines of an export until one of their owners is known to the node. The lines of the topic members come first.
 type heldLines struct {
-	checker networkChecker // nil once the export is known to be of this network
-	room    int            // bytes
+	checker *replica.Import // nil once the export is known to be of this network
+	room    int             // bytes
 	take    func(line int, s *replica.Snapshot) error
 	lines   []heldLine
 }
@@ -26,11 +21,6 @@ type heldLines struct {
 type heldLine struct {
 	number   int
 	snapshot *replica.Snapshot
-}
-
-func newHeldLines(importer Importer, room int, take func(int, *replica.Snapshot) error) *heldLines {
-	checker, _ := importer.(networkChecker)
-	return &heldLines{checker: checker, room: room, take: take}
 }
 
 // add holds a line, or passes it on together with those that were held. It returns replica.ErrForeignExport if no known owner can follow.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -23,44 +23,47 @@ func genesisJob() JobSpec {
 	return JobSpec{Kind: "sha256d", Payload: genesis, Range: Range{2_080_000_000, 2_090_000_000}, Name: "genesis"}
 }
 
+// jobOf returns a job as a client receives it.
+func jobOf(t *testing.T, p nonce.Progress) Job {
+	t.Helper()
+	p.State = nonce.Running
+	j, _ := onWire[Job](t, "GET /v1/jobs/{id}", whitebox.JobOf(p))
+	return j
+}
+
 func TestJobFromSubmissionToItsResult(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	j, err := s.client.SubmitJob(t.Context(), genesisJob())
+	s := serve(t, labNode(t, "n1"))
+	spec := genesisJob()
+	spec.Range = Range{2_083_230_000, 2_083_240_000}
+	j, err := s.client.SubmitJob(t.Context(), spec)
 	require.NoError(t, err)
 	require.Equal(t, JobRunning, j.State)
-	require.Equal(t, Uint64(10_000_000), j.Total)
+	require.Equal(t, Uint64(10_000), j.Total)
 	require.Equal(t, "first", j.Stop)
 	require.Equal(t, "main", j.Topic)
-	require.Equal(t, testPeer(1).String(), j.Submitter)
+	require.Equal(t, s.node.Info().ID.String(), j.Submitter)
 	require.Empty(t, j.Found)
-
-	watch := read(t, s.client.WatchJob(t.Context(), j.ID))
-	require.Equal(t, j.ID, watch.one().ID)
 	st, err := s.client.Status(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []JobSummary{j.JobSummary}, st.Work)
+	require.Len(t, st.Work, 1)
+	require.Equal(t, j.ID, st.Work[0].ID)
 
-	hash, err := nonce.ParseHash("000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f")
-	require.NoError(t, err)
-	id, err := nonce.ParseJobID(j.ID)
-	require.NoError(t, err)
-	worker, err := replica.OwnerOf(testPeer(2))
-	require.NoError(t, err)
-	s.node.jobs["main"].change(id, func(p *nonce.Progress) {
-		p.State = nonce.Done
-		p.Found = []nonce.Result{{Nonce: 2083236893, Hash: hash, Worker: nonce.ID(worker)}}
-	})
-	done := watch.one()
-	require.True(t, done.Ended())
-	require.Equal(t, []Found{{Nonce: 2083236893, Hash: hash.String(), Worker: testPeer(2).String()}}, done.Found)
+	watch := read(t, s.client.WatchJob(patiently(t), j.ID))
+	require.Equal(t, JobRunning, watch.one().State, "there is no worker yet")
+	worker := joinedNode(t, s.node, "n2", func(cfg *node.Config) { cfg.Work.Enabled, cfg.Work.Threads = true, 1 })
+	for !j.Ended() {
+		j = watch.one()
+	}
+	const hash = "000000000019d6689c085ae165831e934ff763ae46a2a6c172b3f1b60a8ce26f"
+	require.Equal(t, []Found{{Nonce: 2083236893, Hash: hash, Worker: worker.Info().ID.String()}}, j.Found)
 	_, err, ok := watch.next()
 	require.False(t, ok, "the stream ends with the job: %v", err)
 
 	raw := object(t, s.raw("GET", "/v1/jobs/"+j.ID, "").body)
 	require.Equal(t, "2083236893", raw["found"].([]any)[0].(map[string]any)["nonce"])
-	require.Equal(t, "10000000", raw["total"])
-	require.Equal(t, map[string]any{"start": "2080000000", "end": "2090000000"}, raw["range"])
+	require.Equal(t, "10000", raw["total"])
+	require.Equal(t, map[string]any{"start": "2083230000", "end": "2083240000"}, raw["range"])
 	st, err = s.client.Status(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, st.Work)
@@ -68,7 +71,7 @@ func TestJobFromSubmissionToItsResult(t *testing.T) {
 
 func TestSubmitRespondsWithJobLocation(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
 	a := s.raw("POST", "/v1/jobs", string(body), "Content-Type", "application/json")
@@ -79,7 +82,7 @@ func TestSubmitRespondsWithJobLocation(t *testing.T) {
 
 func TestRequestsWithOneIdempotencyKeyCreateOneJob(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	body, err := json.Marshal(genesisJob())
 	require.NoError(t, err)
 	submit := func(body, key string) answer { return s.raw("POST", "/v1/jobs", body, "Idempotency-Key", key) }
@@ -93,23 +96,26 @@ func TestRequestsWithOneIdempotencyKeyCreateOneJob(t *testing.T) {
 	for _, id := range ids {
 		require.Equal(t, ids[0], id)
 	}
-	require.NotEqual(t, ids[0], object(t, submit(string(body), "two").body)["id"])
+	other := strings.Replace(string(body), "2090000000", "2090000001", 1)
+	require.NotEqual(t, ids[0], object(t, submit(other, "two").body)["id"])
 	all, err := s.client.Jobs(t.Context())
 	require.NoError(t, err)
 	require.Len(t, all, 2)
 
-	other := strings.Replace(string(body), "2090000000", "2090000001", 1)
 	e := submit(other, "one").problem(t)
 	require.Equal(t, "header.Idempotency-Key", e.Errors[0].Location)
 }
 
 func TestOldIdempotencyKeysAreForgotten(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	body, err := json.Marshal(genesisJob())
-	require.NoError(t, err)
+	inside, jobs := internals(t, idleNode), 0
 	submit := func(key int) any {
-		return object(t, s.raw("POST", "/v1/jobs", string(body), "Idempotency-Key", fmt.Sprint(key)).body)["id"]
+		id, err := inside.SubmitOnce(fmt.Sprint(key), func() (nonce.JobID, error) {
+			jobs++
+			return nonce.JobID{byte(jobs), byte(jobs >> 8)}, nil
+		})
+		require.NoError(t, err)
+		return id
 	}
 	var ids []any
 	for key := range maxSubmissions + 1 {
@@ -122,13 +128,14 @@ func TestOldIdempotencyKeysAreForgotten(t *testing.T) {
 
 func TestJobIsFoundByIDNameOrPrefix(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	spec := genesisJob()
 	spec.Name = "alone"
 	alone, err := s.client.SubmitJob(t.Context(), spec)
 	require.NoError(t, err)
 	spec.Name = "twin"
 	for range 2 {
+		spec.Range.End++ // equal jobs of the same millisecond would have the same ID
 		_, err := s.client.SubmitJob(t.Context(), spec)
 		require.NoError(t, err)
 	}
@@ -146,31 +153,19 @@ func TestJobIsFoundByIDNameOrPrefix(t *testing.T) {
 	require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
 }
 
-func TestEveryViewOfAJobHasTheRateOfAllWorkersAndTheTimeLeft(t *testing.T) {
+func TestJobSummaryHasTheRateOfAllWorkersAndTheTimeLeft(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	j, err := s.client.SubmitJob(t.Context(), genesisJob())
-	require.NoError(t, err)
+	j := jobOf(t, nonce.Progress{Total: 10_000}).JobSummary
 	require.Nil(t, j.NetworkRate)
 	require.Nil(t, j.ETASeconds)
-	id, err := nonce.ParseJobID(j.ID)
-	require.NoError(t, err)
-	s.node.jobs["main"].change(id, func(p *nonce.Progress) { p.Done, p.NetworkRate = p.Total-1000, 500 })
-	one, err := s.client.Job(t.Context(), j.ID)
-	require.NoError(t, err)
-	all, err := s.client.Jobs(t.Context())
-	require.NoError(t, err)
-	status, err := s.client.Status(t.Context())
-	require.NoError(t, err)
-	for _, j := range []JobSummary{one.JobSummary, all[0].JobSummary, status.Work[0]} {
-		require.InDelta(t, 500, *j.NetworkRate, 0)
-		require.InDelta(t, 2, *j.ETASeconds, 0)
-	}
+	j = jobOf(t, nonce.Progress{Total: 10_000, Done: 9000, NetworkRate: 500}).JobSummary
+	require.InDelta(t, 500, *j.NetworkRate, 0)
+	require.InDelta(t, 2, *j.ETASeconds, 0)
 }
 
 func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	j, err := s.client.SubmitJob(t.Context(), genesisJob())
 	require.NoError(t, err)
 	canceled, err := s.client.CancelJob(t.Context(), "genesis")
@@ -180,9 +175,12 @@ func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
 	require.NoError(t, err, "what is over is as good as cancelled")
 	require.Equal(t, JobCanceled, canceled.State)
 
-	id, err := nonce.ParseJobID(j.ID)
+	j, err = serve(t, joinedNode(t, s.node, "n2")).client.SubmitJob(t.Context(), genesisJob())
 	require.NoError(t, err)
-	s.node.jobs["main"].change(id, func(p *nonce.Progress) { p.Submitter = nonce.ID{9} })
+	await(t, "the job of n2 has arrived", func() bool {
+		_, err := s.client.Job(t.Context(), j.ID)
+		return err == nil
+	})
 	e := s.raw("POST", "/v1/jobs/"+j.ID+"/cancel", "").problem(t)
 	require.Equal(t, node.CodeNotAllowed, e.Code)
 	require.Equal(t, http.StatusForbidden, e.Status)
@@ -190,7 +188,7 @@ func TestOnlyItsSubmitterCancelsAJob(t *testing.T) {
 
 func TestInvalidJobErrorNamesTheFault(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	with := func(change func(*JobSpec)) JobSpec {
 		spec := genesisJob()
 		change(&spec)
@@ -236,12 +234,16 @@ func TestInvalidJobErrorNamesTheFault(t *testing.T) {
 
 func TestLargestRangeKeepsFullPrecision(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
 	spec := genesisJob()
 	spec.Range = Range{1<<53 + 1, 1<<64 - 1}
 	spec.Chunk = 1<<63 + 1
-	j, err := s.client.SubmitJob(t.Context(), spec)
+	text, err := json.Marshal(spec)
 	require.NoError(t, err)
+	var received JobSpec
+	require.NoError(t, json.Unmarshal(text, &received))
+	job, err := whitebox.Definition(&received)
+	require.NoError(t, err)
+	j := jobOf(t, nonce.Progress{Range: job.Range, Cell: job.Cell})
 	require.Equal(t, spec.Range, j.Range)
 	require.Equal(t, spec.Chunk, j.Chunk)
 }

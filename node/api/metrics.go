@@ -19,15 +19,17 @@ import (
 // runtime register.
 type metrics struct {
 	registry *prometheus.Registry
+	node     nodeCollector
 	requests *prometheus.CounterVec
 	duration *prometheus.HistogramVec
 	streams  prometheus.Gauge
 	gaps     prometheus.Counter
 }
 
-func newMetrics(n Node) *metrics {
+func newMetrics(n *node.Node) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
+		node:     n.Metrics,
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "p2pnode_api_requests_total", Help: "API requests handled.",
 		}, []string{"route", "method", "code"}),
@@ -42,7 +44,7 @@ func newMetrics(n Node) *metrics {
 			Name: "p2pnode_api_stream_gaps_total", Help: "Times that the client of an event stream missed events.",
 		}),
 	}
-	m.registry.MustRegister(m.requests, m.duration, m.streams, m.gaps, nodeCollector{n})
+	m.registry.MustRegister(m.requests, m.duration, m.streams, m.gaps, &m.node)
 	return m
 }
 
@@ -82,14 +84,14 @@ func (l promLogger) Println(v ...any) { l.log.Warn("metrics: " + fmt.Sprint(v...
 
 // nodeCollector converts node.Metrics to Prometheus metrics on each scrape. It is an unchecked collector, because the
 // node decides which metrics exist.
-type nodeCollector struct{ node Node }
+type nodeCollector func() []node.Metric
 
 // Describe implements prometheus.Collector.
 func (c nodeCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
-	for _, m := range c.node.Metrics() {
+	for _, m := range c() {
 		out <- constMetric(m)
 	}
 }

@@ -1,35 +1,25 @@
 package api_test
 
 import (
-	"context"
 	"testing"
 
-	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Netcheck reports the path to any peer as relayed.
-func (f *fakeLinks) Netcheck(_ context.Context, about peer.ID) (node.Netcheck, error) {
-	c := node.Netcheck{Schema: "p2pnode.netcheck/v1", Status: node.CheckOK}
-	if about != "" {
-		c.Peer = &node.PeerCheck{ID: about.String(), Path: "relay"}
-	}
-	return c, nil
-}
-
 func TestLastNetcheckReturnsTheMostRecentResult(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	_, err := s.client.LastNetcheck(t.Context())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
 	all, err := s.client.Netcheck(t.Context(), "")
 	require.NoError(t, err)
 	require.Nil(t, all.Peer)
+	n2 := joinedNode(t, s.node, "n2")
 	one, err := s.client.Netcheck(t.Context(), "n2")
 	require.NoError(t, err)
-	require.Equal(t, testPeer(2).String(), one.Peer.ID)
+	require.Equal(t, n2.Info().ID.String(), one.Peer.ID)
 	last, err := s.client.LastNetcheck(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, one, last)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -23,6 +24,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // inProcess calls handler directly and returns its response.
@@ -34,9 +36,10 @@ func inProcess(t *testing.T, handler http.Handler, method, path string) answer {
 }
 
 func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
-	n := newFakeNode()
-	n.setStatus(node.Status{
-		Info: n.info, Uptime: 3*time.Hour + 12*time.Minute, Joined: true, Peers: 7,
+	t.Parallel()
+	info := node.Info{ID: testPeer(1), Name: "n1", Network: "lab", Profile: "local", Topics: []string{"main", "extra"}, Version: "0.1.0"}
+	status := whitebox.StatusOf(node.Status{
+		Info: info, Uptime: 3*time.Hour + 12*time.Minute, Joined: true, Peers: 7,
 		Bootstrap: node.Bootstrap{Wanted: 2, Connected: 1, Failures: map[string]string{"/dns4/b1": "name not found"}},
 		Members:   node.MemberCount{Alive: 12, Suspect: 1, Left: 2},
 		State: []node.TopicStatus{
@@ -49,10 +52,8 @@ func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 		Counters:    []node.Metric{{Name: "p2pnode_x_total", Kind: node.Counter, Labels: map[string]string{"result": "ok"}, Value: 3}},
 		Problems:    []node.Problem{{Level: "warn", Code: "member-suspected", Detail: "d", Hint: "h"}},
 	})
-	s := serve(t, n)
-	a := s.raw("GET", "/v1/status", "")
-	require.Equal(t, "no-store", a.header.Get("Cache-Control"))
-	m := object(t, a.body)
+	st, text := onWire[Status](t, "GET /v1/status", status)
+	m := object(t, text)
 	require.Equal(t, "p2pnode.status/v1", m["schema"])
 	require.Equal(t, map[string]any{
 		"id": testPeer(1).String(), "name": "n1", "version": "0.1.0", "uptime_seconds": json.Number("11520"),
@@ -62,8 +63,6 @@ func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 	require.Equal(t, []any{}, m["network"].(map[string]any)["authorities"])
 	require.Equal(t, []any{}, m["work"])
 
-	st, err := s.client.Status(t.Context())
-	require.NoError(t, err)
 	require.Equal(t, MemberCount{Alive: 12, Suspect: 1, Left: 2}, st.Members)
 	require.Equal(t, "9c1e"+strings.Repeat("00", 30), st.State.Digest, "state is that of the first topic asked for")
 	require.Equal(t, 12, st.State.Agree)
@@ -73,16 +72,21 @@ func TestStatusMatchesItsDocumentedJSON(t *testing.T) {
 	require.Equal(t, Metric{Name: "p2pnode_x_total", Kind: "counter", Labels: map[string]string{"result": "ok"}, Value: 3}, st.Counters[0])
 	require.Equal(t, "member-suspected", st.Problems[0].Code)
 	require.Equal(t, 7, st.Peers)
+}
 
-	n.mu.Lock()
-	n.statusErr = replica.ErrStopped
-	n.mu.Unlock()
-	_, err = s.client.Status(t.Context())
+func TestStatusIsNotCachedAndFailsOnceTheNodeHasStopped(t *testing.T) {
+	t.Parallel()
+	s := serve(t, labNode(t, "n1"))
+	a := s.raw("GET", "/v1/status", "")
+	require.Equal(t, http.StatusOK, a.status)
+	require.Equal(t, "no-store", a.header.Get("Cache-Control"))
+	require.NoError(t, s.node.Close())
+	_, err := s.client.Status(t.Context())
 	require.Equal(t, node.CodeStopped, codeOf(t, err))
 }
 
 func TestEmptyListsAreNotEncodedAsNull(t *testing.T) {
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	status := s.raw("GET", "/v1/status", "").body
 	require.NotContains(t, strings.Replace(status, `"clock_offset_seconds":null`, "", 1), "null", "a clock that is not known is no list")
 	require.JSONEq(t, `{"items":[],"next_cursor":null}`, s.raw("GET", "/v1/peers", "").body)
@@ -92,13 +96,14 @@ func TestEmptyListsAreNotEncodedAsNull(t *testing.T) {
 }
 
 func TestNodeAndVersionRoutesDescribeTheNode(t *testing.T) {
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	info, err := s.client.Node(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"main", "extra"}, info.Topics)
-	require.Equal(t, []string{"/ip4/127.0.0.1/tcp/4747/p2p/" + testPeer(1).String()}, info.Addrs)
-	require.Equal(t, []string{"/ip4/127.0.0.1/tcp/4747"}, info.Listen)
-	require.Contains(t, s.raw("GET", "/v1/node", "").body, `"started":"2026-11-22T07:24:53.292Z"`)
+	own := s.node.Info()
+	require.Equal(t, []string{fmt.Sprint(own.Listen[0], "/p2p/", own.ID)}, info.Addrs)
+	require.Equal(t, []string{own.Listen[0].String()}, info.Listen)
+	require.Contains(t, s.raw("GET", "/v1/node", "").body, `"started":"`+own.Started.UTC().Format("2006-01-02T15:04:05.000Z")+`"`)
 	v, err := s.client.Version(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "0.1.0", v.Version)
@@ -106,20 +111,21 @@ func TestNodeAndVersionRoutesDescribeTheNode(t *testing.T) {
 }
 
 func TestPeersAreListedByID(t *testing.T) {
-	n := newFakeNode()
-	n.peers = []node.Peer{
+	t.Parallel()
+	connected := []node.Peer{
 		{ID: testPeer(3), Direction: "in", Transport: "tcp", Relayed: true},
 		{
 			ID: testPeer(2), Name: "n2", Direction: "out", Transport: "quic-v1", Mesh: []string{"main"},
 			Addr: multiaddr.StringCast("/ip4/127.0.0.1/udp/4747/quic-v1"), Since: time.Unix(1_795_000_000, 0),
 		},
 	}
-	n.answers = func(_ context.Context, id peer.ID) time.Duration {
-		return map[peer.ID]time.Duration{testPeer(2): 11 * time.Millisecond}[id]
+	ping := func(_ context.Context, id peer.ID) (node.Pong, error) {
+		return node.Pong{RTT: map[peer.ID]time.Duration{testPeer(2): 11 * time.Millisecond}[id]}, nil
 	}
-	s := serve(t, n)
-	peers, err := s.client.Peers(t.Context())
-	require.NoError(t, err)
+	var listed any
+	synctest.Test(t, func(t *testing.T) { listed = internals(t, idleNode).PeerPage(t.Context(), ping, connected, false) })
+	page, _ := onWire[Page[Peer]](t, "GET /v1/peers", listed)
+	peers := page.Items
 	require.Len(t, peers, 2)
 	require.Less(t, peers[0].ID, peers[1].ID)
 	for _, p := range peers {
@@ -137,25 +143,29 @@ func TestPeersAreListedByID(t *testing.T) {
 }
 
 func TestMembersAreFilteredByStatusAndTag(t *testing.T) {
-	n := newFakeNode()
-	n.members[2].Phi = math.Inf(1)
-	n.members[1].Neighbour, n.members[1].ClockKnown, n.members[1].Clock = true, true, -2*time.Minute
-	n.members[0].Generation = 1_795_000_000<<16 | 77
-	n.info.MaxClockSkew = time.Minute
-	n.reach = map[peer.ID]node.Reach{testPeer(1): {
-		Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")}, Status: "public", Protocol: 1,
-	}}
-	s := serve(t, n)
+	t.Parallel()
+	inZone := func(zone string) func(*node.Config) {
+		return func(cfg *node.Config) { cfg.Node.Tags = map[string]string{"zone": zone} }
+	}
+	s := serve(t, labNode(t, "n1", inZone("eu")))
+	joinedNode(t, s.node, "n2", inZone("us"))
+	require.NoError(t, joinedNode(t, s.node, "gone").Close())
+	await(t, "n2 has its tag", func() bool { return memberNamed(t, s.node, "n2").Tags["zone"] != "" })
+	await(t, "the status of the stopped node selects only that node", func() bool {
+		// It is dead instead of left if its notice was late.
+		all, err := s.client.Members(t.Context(), MemberFilter{Status: memberNamed(t, s.node, "gone").Status})
+		return err == nil && len(all) == 1 && all[0].Name == "gone" && (all[0].Status == "left" || all[0].Status == "dead")
+	})
 	for name, c := range map[string]struct {
 		filter MemberFilter
 		want   []string
 	}{
-		"all":                {MemberFilter{}, []string{"n1", "n2", "twin", "twin"}},
-		"alive":              {MemberFilter{Status: "alive"}, []string{"n1", "n2"}},
+		"all":                {MemberFilter{}, []string{"n1", "n2", "gone"}},
+		"alive with a tag":   {MemberFilter{Status: "alive", Tag: "zone=eu"}, []string{"n1"}}, // n2 may be suspect on a busy machine
 		"with a tag":         {MemberFilter{Tag: "zone"}, []string{"n1", "n2"}},
 		"with a tag's value": {MemberFilter{Tag: "zone=us"}, []string{"n2"}},
 		"with an empty one":  {MemberFilter{Tag: "zone="}, nil},
-		"of both":            {MemberFilter{Status: "dead", Tag: "zone"}, nil},
+		"of both":            {MemberFilter{Status: "left", Tag: "zone"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all, err := s.client.Members(t.Context(), c.filter)
@@ -174,54 +184,61 @@ func TestMembersAreFilteredByStatusAndTag(t *testing.T) {
 		page := object(t, s.raw("GET", "/v1/members?"+url.Values{"tag": c.tags}.Encode(), "").body)
 		require.Len(t, page["items"], c.want, "every repeated tag must match: %v", c.tags)
 	}
-	m, err := s.client.Member(t.Context(), "n2")
-	require.NoError(t, err)
-	require.Equal(t, Uint64(1<<60), m.Generation)
-	require.Len(t, m.Story, 2)
-	require.Equal(t, []string{testPeer(1).String()}, m.Story[1].Accusers)
-	require.InDelta(t, 3.2, m.Story[1].Timeout, 0)
-	require.Contains(t, s.raw("GET", "/v1/members", "").body, `"suspected_by":[]`, "never null")
 	require.NotContains(t, s.raw("GET", "/v1/members", "").body, `"story"`)
-	require.Contains(t, s.raw("GET", "/v1/members/n2", "").body, `"generation":"1152921504606846976"`)
-	m, err = s.client.Member(t.Context(), testPeer(3).String())
+	m, err := s.client.Member(t.Context(), "gone")
 	require.NoError(t, err)
-	require.InDelta(t, maxPhi, m.Phi, 0, "JSON has no infinity")
+	require.NotEmpty(t, m.Story)
 	m, err = s.client.Member(t.Context(), "n1")
 	require.NoError(t, err)
-	require.Equal(t, "0.1.0", m.Version)
 	require.True(t, m.Self)
+	require.Equal(t, "0.1.0", m.Version)
+}
+
+func TestMemberMatchesItsDocumentedJSON(t *testing.T) {
+	t.Parallel()
+	received := func(m replica.Member, reach node.Reach, story []replica.Transition, phi ...float64) (MemberStory, string) {
+		return onWire[MemberStory](t, "GET /v1/members/{id}", whitebox.MemberStoryOf(m, reach, time.Minute, story, phi))
+	}
+	self := replica.Member{ID: testPeer(1), Self: true, Status: "alive", Agent: "p2pnode/0.1.0", Generation: 1_795_000_000<<16 | 77}
+	m, text := received(self, node.Reach{
+		Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")}, Status: "public", Protocol: 1,
+	}, nil)
+	require.Equal(t, "0.1.0", m.Version)
 	require.Equal(t, time.Unix(1_795_000_000, 0).UTC(), m.Began.Time)
 	require.Equal(t, "public", m.Reachability)
 	require.Equal(t, []string{"/ip4/203.0.113.7/tcp/4747"}, m.Addrs)
 	require.Equal(t, new(1), m.Protocol)
 	require.Equal(t, new(0), m.StateLag)
-	m, err = s.client.Member(t.Context(), "n2")
-	require.NoError(t, err)
+	require.Contains(t, text, `"suspected_by":[]`, "never null")
+	require.Contains(t, text, `"phi_history":[]`)
+
+	suspect := replica.Member{
+		ID: testPeer(2), Status: "suspect", Phi: math.Inf(1), Generation: 1 << 60, Neighbour: true, ClockKnown: true, Clock: -2 * time.Minute,
+	}
+	m, text = received(suspect, node.Reach{}, []replica.Transition{
+		{ID: suspect.ID, To: "alive", Reason: "first seen"},
+		{ID: suspect.ID, From: "alive", To: "suspect", Phi: 9.1, Accusers: []peer.ID{testPeer(1)}, Timeout: 3200 * time.Millisecond},
+	}, 0, 0.3, 9.1, math.Inf(1))
+	require.Contains(t, text, `"generation":"1152921504606846976"`)
+	require.Equal(t, Uint64(1<<60), m.Generation)
+	require.Len(t, m.Story, 2)
+	require.Equal(t, []string{testPeer(1).String()}, m.Story[1].Accusers)
+	require.InDelta(t, 3.2, m.Story[1].Timeout, 0)
+	require.InDelta(t, maxPhi, m.Phi, 0, "JSON has no infinity")
 	require.True(t, m.ClockSkewed)
 	require.Equal(t, []float64{0, 0.3, 9.1, maxPhi}, m.PhiHistory)
 	require.InDelta(t, 2.1, m.PhiInterval, 0)
-	require.Contains(t, s.raw("GET", "/v1/members/n1", "").body, `"phi_history":[]`)
 	require.Nil(t, m.Protocol)
 	require.Nil(t, m.StateLag, "it differs, by how much its beats do not say")
 	require.True(t, m.Began.IsZero(), "that generation tells no time")
-	require.Contains(t, s.raw("GET", "/v1/members/n2", "").body, `"addrs":[]`)
+	require.Contains(t, text, `"addrs":[]`)
 }
 
 func TestMemberIsFoundByIDNameOrSuffix(t *testing.T) {
-	n := newFakeNode()
-	for i, m := range []replica.Member{
-		{Name: "pod", Status: "left"}, {Name: "pod", Status: "alive"}, {Name: "pod", Status: "dead"},
-		{Name: "twin", Status: "alive"}, {Name: "gone", Status: "left"}, {Name: "gone", Status: "dead"},
-	} {
-		m.ID = testPeer(byte(20 + i))
-		n.members = append(n.members, m)
-	}
-	s := serve(t, n)
-	pod, err := s.client.Member(t.Context(), "pod")
-	require.NoError(t, err)
-	require.Equal(t, testPeer(21).String(), pod.ID, "the others of that name are gone")
-	id := testPeer(2).String()
-	for _, who := range []string{id, "n2", id[len(id)-4:], id[len(id)-10:]} {
+	t.Parallel()
+	s := serve(t, labNode(t, "n1"))
+	id := s.node.Info().ID.String()
+	for _, who := range []string{id, "n1", id[len(id)-4:], id[len(id)-10:]} {
 		m, err := s.client.Member(t.Context(), who)
 		require.NoError(t, err, who)
 		require.Equal(t, id, m.ID)
@@ -230,8 +247,6 @@ func TestMemberIsFoundByIDNameOrSuffix(t *testing.T) {
 		"nobody":             node.CodeUnknownMember,
 		id[len(id)-3:]:       node.CodeUnknownMember, // shorter than 4
 		testPeer(9).String(): node.CodeUnknownMember, // a valid ID of a non-member
-		"twin":               node.CodeAmbiguousPeer, // a suspect member may still be alive
-		"gone":               node.CodeAmbiguousPeer,
 		"a/b c":              node.CodeUnknownMember,
 		"QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N": node.CodeBadPeerID, // not an Ed25519 key
 	} {
@@ -240,9 +255,33 @@ func TestMemberIsFoundByIDNameOrSuffix(t *testing.T) {
 	}
 }
 
+func TestSharedNameSelectsItsOnlyLiveMember(t *testing.T) {
+	t.Parallel()
+	members := []replica.Member{
+		{Name: "pod", Status: "left"}, {Name: "pod", Status: "alive"}, {Name: "pod", Status: "dead"},
+		{Name: "twin", Status: "alive"}, {Name: "twin", Status: "suspect"},
+		{Name: "gone", Status: "left"}, {Name: "gone", Status: "dead"},
+		{Status: "alive"},
+	}
+	for i := range members {
+		members[i].ID = testPeer(byte(i))
+	}
+	pod, err := whitebox.FindMember(members, "pod")
+	require.NoError(t, err)
+	require.Equal(t, testPeer(1), pod, "the others of that name are gone")
+	for who, code := range map[string]string{
+		"twin": node.CodeAmbiguousPeer, // a suspect member may still be alive
+		"gone": node.CodeAmbiguousPeer,
+		"":     node.CodeUnknownMember, // not the member without a name
+	} {
+		_, err := whitebox.FindMember(members, who)
+		require.Equal(t, code, codeOf(t, err), who)
+	}
+}
+
 func TestEveryErrorOfTheNodeHasItsCode(t *testing.T) {
-	n := newFakeNode()
-	s := serve(t, n)
+	t.Parallel()
+	s := serve(t, labNode(t, "n1"))
 	for _, c := range []struct {
 		err  error
 		code string
@@ -262,60 +301,58 @@ func TestEveryErrorOfTheNodeHasItsCode(t *testing.T) {
 		{node.NewError(node.CodeUnknownTopic, nil, "detail", "hint"), node.CodeUnknownTopic},
 		{errors.New(strings.Repeat("surprise ", 50)), node.CodeInternal},
 	} {
-		n.main().err = fmt.Errorf("put: %w", c.err)
-		a := s.raw("PUT", "/v1/state/k", "v")
-		e := a.problem(t)
+		var e *Error
+		require.ErrorAs(t, whitebox.ServerOf(s.server).Fail(fmt.Errorf("put: %w", c.err), "k"), &e)
 		require.Equal(t, c.code, e.Code)
 		explained, known := node.Explain(c.code)
 		require.True(t, known)
-		require.Equal(t, explained.Status, a.status, c.code)
+		require.Equal(t, explained.Status, e.Status, c.code)
 		require.Equal(t, "k", e.Key)
-		require.Equal(t, "/v1/state/k", e.Instance)
-		_, err := s.client.Set(t.Context(), "k", nil, WriteOptions{})
-		require.Equal(t, c.code, codeOf(t, err))
 	}
-	n.main().err = nil
-	_, err := s.client.WithTopic("members").Set(t.Context(), "k", nil, WriteOptions{})
-	require.Equal(t, node.CodeReservedKey, codeOf(t, err))
+	e := s.raw("PUT", "/v1/state/k?topic=members", "v").problem(t)
+	require.Equal(t, node.CodeReservedKey, e.Code)
+	require.Equal(t, "k", e.Key)
+	require.Equal(t, "/v1/state/k", e.Instance)
+}
+
+// withMetrics returns the handler of a server whose node has the given metrics.
+func withMetrics(t *testing.T, metrics ...node.Metric) http.Handler {
+	inside := internals(t, idleNode)
+	*inside.Metrics = func() []node.Metric { return metrics }
+	return *inside.Handler
 }
 
 func TestMetricsIncludeNodeAndAPI(t *testing.T) {
-	n := newFakeNode()
-	n.metrics = []node.Metric{
+	t.Parallel()
+	handler := withMetrics(t, []node.Metric{
 		{Name: "p2pnode_members", Help: "Members.", Kind: node.Gauge, Labels: map[string]string{"status": "alive"}, Value: 12},
 		{Name: "p2pnode_members", Help: "Members.", Kind: node.Gauge, Labels: map[string]string{"status": "dead"}, Value: 1},
 		{Name: "p2pnode_work_nonces_total", Help: "Nonces.", Kind: node.Counter, Labels: map[string]string{"result": "done"}, Value: 1e10},
-	}
-	s := serve(t, n)
-	_, err := s.client.Status(t.Context())
-	require.NoError(t, err)
-	s.raw("GET", "/none/of/these", "")
-	text, err := s.client.Metrics(t.Context())
-	require.NoError(t, err)
+	}...)
+	inProcess(t, handler, "GET", "/v1/version")
+	inProcess(t, handler, "GET", "/none/of/these")
+	text := inProcess(t, handler, "GET", "/metrics").body
 	for _, line := range []string{
 		"# TYPE p2pnode_members gauge", "# HELP p2pnode_members Members.",
 		`p2pnode_members{status="alive"} 12`, `p2pnode_members{status="dead"} 1`,
 		"# TYPE p2pnode_work_nonces_total counter", `p2pnode_work_nonces_total{result="done"} 1e+10`,
-		`p2pnode_api_requests_total{code="200",method="GET",route="/v1/status"} 1`,
+		`p2pnode_api_requests_total{code="200",method="GET",route="/v1/version"} 1`,
 		`p2pnode_api_requests_total{code="404",method="other",route="none"} 1`,
 		"p2pnode_api_streams 0", "# TYPE go_goroutines gauge",
 	} {
-		require.Contains(t, string(text), line+"\n")
+		require.Contains(t, text, line+"\n")
 	}
-	require.NotContains(t, string(text), testPeer(1).String())
+	require.NotContains(t, text, idleNode.Info().ID.String())
 }
 
 func TestBadMetricDoesNotHideTheOthers(t *testing.T) {
-	n := newFakeNode()
-	n.metrics = []node.Metric{{Name: "p2pnode_ok", Help: "h", Value: 1}, {Name: "bad name\xff", Help: "h", Value: 1}}
-	s := serve(t, n)
-	text, err := s.client.Metrics(t.Context())
-	require.NoError(t, err)
-	require.Contains(t, string(text), "p2pnode_ok 1\n")
+	t.Parallel()
+	handler := withMetrics(t, node.Metric{Name: "p2pnode_ok", Help: "h", Value: 1}, node.Metric{Name: "bad name\xff", Help: "h", Value: 1})
+	require.Contains(t, inProcess(t, handler, "GET", "/metrics").body, "p2pnode_ok 1\n")
 }
 
 func TestOpenAPIDescribesEveryPath(t *testing.T) {
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	var group sync.WaitGroup
 	for range 4 {
 		group.Go(func() { s.raw("GET", "/openapi.json", "") })

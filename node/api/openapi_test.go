@@ -63,7 +63,7 @@ func TestOpenAPIAndServerRejectUnknownRequestFields(t *testing.T) {
 	t.Parallel()
 	const body = `{"do":"grant","peer":"n2","typo":true}`
 	require.ErrorContains(t, apiContract().validate([]byte(body), "paths", "/v1/access", "post", "requestBody", "content", "application/json", "schema"), "typo")
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	s.raw("GET", "/openapi.json", "")
 	require.Equal(t, "body.typo", s.raw("POST", "/v1/access", body, "Content-Type", "application/json").problem(t).Errors[0].Location)
 }

@@ -17,8 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
@@ -41,20 +43,21 @@ func callWithToken(ctx context.Context, handler http.Handler, secret, request, b
 	return answer{rec.Code, rec.Header(), rec.Body.String()}
 }
 
-// streamWithToken starts a watch. The channel gets its whole response when it ends.
+// streamWithToken opens a stream without events, which needs the scope admin. The channel gets its whole response when it ends.
 func streamWithToken(t *testing.T, s *Server, secret string) <-chan answer {
+	replace(s, "/stream", func(hc huma.Context) { whitebox.ServerOf(s).RelayState(hc, sending[replica.Event](nil)) })
 	ended := make(chan answer, 1)
 	streaming := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		handlerOf(s).ServeHTTP(recorderWithDeadline{w.(*httptest.ResponseRecorder)}, r)
 	})
-	go func() { ended <- callWithToken(t.Context(), streaming, secret, "GET /v1/watch/state", "") }()
+	go func() { ended <- callWithToken(t.Context(), streaming, secret, "GET /stream", "") }()
 	synctest.Wait()
 	return ended
 }
 
 // serverWithPrefixToken returns a server, and a token that may write under app/.
 func serverWithPrefixToken(t *testing.T) (*Server, string) {
-	s, err := New(newFakeNode(), tokenConfig(t))
+	s, err := New(labNode(t, "n1"), tokenConfig(t))
 	require.NoError(t, err)
 	return s, createOn(t, s, `{"name":"app","scope":"write","prefix":"app/"}`)
 }
@@ -165,7 +168,7 @@ func TestTokenFileChangesTakeEffect(t *testing.T) {
 			synctest.Sleep(tokenFileRefresh)
 			return callWithToken(t.Context(), handlerOf(s), "new", "GET /livez", "").status
 		}
-		require.Equal(t, http.StatusOK, statusAfter(fmt.Sprintf("new:read:%x", sha256.Sum256([]byte("new")))))
+		require.Equal(t, http.StatusOK, statusAfter(fmt.Sprintf("new:admin:%x", sha256.Sum256([]byte("new")))))
 		stream := streamWithToken(t, s, "new")
 		require.Equal(t, http.StatusOK, statusAfter("new:re"), "an invalid file changes nothing")
 		require.Empty(t, stream, "the stream has ended")

@@ -54,11 +54,12 @@ func closed(conn net.Conn) bool {
 // runInMemory runs a server until the test ends, and returns it with the listeners of its API and its probes.
 func runInMemory(t *testing.T, cfg Config) (s *Server, api, probes pipes) {
 	t.Helper()
-	s, err := New(newFakeNode(), cfg)
+	s, err := New(idleNode, cfg)
 	require.NoError(t, err)
 	api, probes = make(pipes), make(pipes)
 	inside := whitebox.ServerOf(s)
 	*inside.Listener, *inside.ProbeListener = api, probes
+	*inside.Metrics = func() []node.Metric { return nil } // the node is outside of the bubble
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx) }()
@@ -118,20 +119,13 @@ func TestUnauthenticatedConnectionsAreBounded(t *testing.T) {
 	})
 }
 
-// slowNode is a node whose Metrics method blocks until counted is closed.
-type slowNode struct {
-	*fakeNode
-	counted chan struct{}
-}
-
-func (n slowNode) Metrics() []node.Metric { <-n.counted; return nil }
-
 func TestConcurrentUnauthenticatedScrapesAreBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := slowNode{newFakeNode(), make(chan struct{})}
-		server, err := New(n, config(t, "unix:none"))
+		server, err := New(idleNode, config(t, "unix:none"))
 		require.NoError(t, err)
+		counted := make(chan struct{})
+		*whitebox.ServerOf(server).Metrics = func() []node.Metric { <-counted; return nil }
 		told := make(chan int)
 		for range maxScrapes {
 			go func() { told <- inProcess(t, *whitebox.ServerOf(server).ProbeHandler, "GET", "/metrics").status }()
@@ -140,7 +134,7 @@ func TestConcurrentUnauthenticatedScrapesAreBounded(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, inProcess(t, *whitebox.ServerOf(server).ProbeHandler, "GET", "/metrics").status)
 		go func() { told <- inProcess(t, handlerOf(server), "GET", "/metrics").status }()
 		synctest.Wait()
-		close(n.counted)
+		close(counted)
 		for range maxScrapes + 1 {
 			require.Equal(t, http.StatusOK, <-told)
 		}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -16,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 // signedBy returns the state of topic main in network lab after one owner, whose key is derived from seed, has signed
@@ -50,13 +49,26 @@ func someKeys() []gossipstate.Mutation {
 	return append(m, gossipstate.Mutation{Key: "gone", Delete: true})
 }
 
-// proving starts a server whose topic main holds someKeys, signed by an owner named author.
+// proving serves the node n1, whose topic main holds someKeys.
 func proving(t *testing.T) *served {
-	n := newFakeNode()
-	state, owner := signedBy(t, 7, someKeys()...)
-	n.main().signed = state
-	n.members = append(n.members, replica.Member{ID: replica.PeerOf(owner), Name: "author"})
-	return serve(t, n)
+	s := serve(t, labNode(t, "n1"))
+	topic, err := s.node.Topic("main")
+	require.NoError(t, err)
+	keys := someKeys()
+	keys[0].Expires = 0
+	_, err = topic.Write(t.Context(), keys...)
+	require.NoError(t, err)
+	return s
+}
+
+// proofBy returns the proof of app/color in someKeys, signed by the owner whose key is derived from seed, and its document.
+func proofBy(t *testing.T, seed byte) (Proof, string) {
+	state, owner := signedBy(t, seed, someKeys()...)
+	signed, ok := state.Prove(owner, "app/color")
+	require.True(t, ok)
+	p, err := whitebox.ProofOf("lab", "main", signed)
+	require.NoError(t, err)
+	return onWire[Proof](t, "GET /v1/proof/{key...}", p)
 }
 
 func golden(t testing.TB) []byte {
@@ -68,10 +80,8 @@ func golden(t testing.TB) []byte {
 
 func TestProofMatchesGoldenFile(t *testing.T) {
 	t.Parallel()
-	s := proving(t)
-	a := s.raw("GET", "/v1/proof/app/color", "")
-	require.Equal(t, http.StatusOK, a.status, a.body)
-	require.Equal(t, string(golden(t)), a.body)
+	_, text := proofBy(t, 7)
+	require.Equal(t, string(golden(t)), text)
 
 	p, err := ParseProof(golden(t))
 	require.NoError(t, err)
@@ -99,13 +109,13 @@ func TestBinaryEmptyAndDeletedEntriesCanBeProved(t *testing.T) {
 		"gone":  func(v Verified) { require.True(t, v.Deleted); require.Nil(t, v.Value.Value); require.Nil(t, v.Text) },
 		"key/7": func(v Verified) { require.Equal(t, "value", *v.Text) },
 	} {
-		for _, owner := range []string{"", "author"} {
+		for _, owner := range []string{"", "n1"} {
 			p, err := s.client.Prove(t.Context(), key, owner)
 			require.NoError(t, err, key)
 			v, err := p.Verify()
 			require.NoError(t, err, key)
 			require.Equal(t, key, v.Key)
-			require.Equal(t, s.node.members[4].ID.String(), v.Owner)
+			require.Equal(t, s.node.Info().ID.String(), v.Owner)
 			check(v)
 
 			parsed, err := ParseProof(document(t, p))
@@ -120,7 +130,7 @@ func TestProofOfMissingKeyIsNotFound(t *testing.T) {
 	s := proving(t)
 	_, err := s.client.Prove(t.Context(), "none", "")
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
-	_, err = s.client.Prove(t.Context(), "app/color", "n2")
+	_, err = s.client.Prove(t.Context(), "app/color", testPeer(2).String())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
 	_, err = s.client.Prove(t.Context(), "app/color", "nobody")
 	require.Equal(t, node.CodeUnknownMember, codeOf(t, err))
@@ -130,16 +140,15 @@ func TestProofOfMissingKeyIsNotFound(t *testing.T) {
 	require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
 	require.Equal(t, node.CodeMethodNotAllowed, s.raw("PUT", "/v1/proof/app/color", "x").problem(t).Code)
 	require.Equal(t, node.CodeValidation, s.raw("GET", "/v1/proof/", "").problem(t).Code)
-	s.node.main().err = replica.ErrStopped
+	require.NoError(t, s.node.Close())
 	require.Equal(t, node.CodeStopped, s.raw("GET", "/v1/proof/app/color", "").problem(t).Code)
 }
 
 func TestKeysWithSpecialCharactersCanBeProved(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	s := serve(t, n)
+	s := serve(t, labNode(t, "n1"))
 	for _, key := range []string{"a//b", "/a", "a/", ".", "../x", "a/./b", "a b", "a?b=c#d", "a%2Fb", "ключ", "a+b&c", "\x00\x01"} {
-		n.main().signed, _ = signedBy(t, 7, gossipstate.Mutation{Key: key})
+		set(t, s.client, key, "")
 		p, err := s.client.Prove(t.Context(), key, "")
 		require.NoError(t, err, "%q", key)
 		v, err := p.Verify()
@@ -160,10 +169,7 @@ func document(t testing.TB, p Proof) []byte {
 
 func TestChangedProofDoesNotVerify(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	s.node.main().signed, _ = signedBy(t, 8, someKeys()...)
-	other, err := s.client.Prove(t.Context(), "app/color", "")
-	require.NoError(t, err)
+	other, _ := proofBy(t, 8)
 	red := "red"
 	for name, c := range map[string]struct {
 		change func(*Proof)

@@ -35,7 +35,7 @@ func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, sta
 	socket := "unix:" + filepath.Join(sockettest.Dir(t), "api.sock")
 	n, err := node.New(cfg, node.Options{Version: "0.1.0", API: socket})
 	require.NoError(t, err)
-	server, err := New(Of(n), config(t, socket))
+	server, err := New(n, config(t, socket))
 	require.NoError(t, err)
 	checkResponses(t, server)
 	require.NoError(t, server.Listen())

@@ -10,25 +10,14 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// roomReporter is a Node that knows which members refuse its state, as the one returned by Of does.
-type roomReporter interface {
-	Room(ctx context.Context) (replica.Room, error)
-}
-
-func (n ofNode) Room(ctx context.Context) (replica.Room, error) { return n.Replica().Room(ctx) }
-
 // maxRefusers is how many members an error names.
 const maxRefusers = 16
 
 // nameRefusers adds to e, the error of a write that too few members confirmed, those that have no room for this node's state.
 func (s *Server) nameRefusers(ctx context.Context, e *Error) {
-	n, ok := extension[roomReporter](s, false)
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // the time for waiting is over
 	defer cancel()
-	room, err := n.Room(ctx)
+	room, err := s.node.Replica().Room(ctx)
 	if err != nil || len(room.RefusedBy) == 0 {
 		return
 	}

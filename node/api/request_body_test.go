@@ -28,7 +28,7 @@ func repeated(element string, size int) string {
 func TestBadRequestIsCheapOnEveryRoute(t *testing.T) {
 	const size, maxAllocated, maxAnswer = 1_000_000, 32 << 20, 32 << 10 // the size is within the default limit of a body
 	n, _, _ := realNode(t)
-	s, err := New(Of(n), tokenConfig(t))
+	s, err := New(n, tokenConfig(t))
 	require.NoError(t, err)
 	send := func(request, body string) answer {
 		var before, after runtime.MemStats
@@ -82,7 +82,7 @@ func TestBadRequestIsCheapOnEveryRoute(t *testing.T) {
 
 func TestBodyFaultsAreLocated(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	for body, want := range map[string]string{
 		`{"set":[{"key":"a","value":""},{"key":"b"}]}`: "body.set[1]: expected required property value",
 		`{"set":[{"key":null,"value":""}]}`:            "body.set[0].key: expected string",

@@ -36,10 +36,7 @@ type bodyMemory struct {
 }
 
 func (s *Server) newBodyMemory() bodyMemory {
-	limit := int64(MaxTxnBytes)
-	if s.full != nil {
-		limit = min(limit, max(minBodyMemory, int64(s.full.Replica().MaxMemory()/bodyShare)))
-	}
+	limit := min(MaxTxnBytes, max(minBodyMemory, int64(s.node.Replica().MaxMemory()/bodyShare)))
 	return bodyMemory{limit, semaphore.NewWeighted(limit)}
 }
 

@@ -27,7 +27,7 @@ func smallServer(t *testing.T) func(path string, body io.Reader, length int) *ht
 	n, _, start := serveReal(t, cfg)
 	start()
 	<-n.Ready()
-	s, err := New(Of(n), tokenConfig(t))
+	s, err := New(n, tokenConfig(t))
 	require.NoError(t, err)
 	return func(path string, body io.Reader, length int) *httptest.ResponseRecorder {
 		r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost"+path, body), httptest.NewRecorder()

@@ -69,7 +69,7 @@ func (r *roundTrips) fill(peers []node.Peer, now time.Time) {
 
 // pingPeers starts the pings that are due, and waits up to rttWait for those of peers without a measurement. A ping outlasts the
 // request, so that the next one has the round trip of a slow peer.
-func (s *Server) pingPeers(ctx context.Context, peers []node.Peer) {
+func (s *Server) pingPeers(ctx context.Context, ping pingFunc, peers []node.Peer) {
 	var awaited []chan struct{}
 	for _, p := range peers {
 		due, unknown := s.roundTrips.begin(p.ID, time.Now())
@@ -82,7 +82,7 @@ func (s *Server) pingPeers(ctx context.Context, peers []node.Peer) {
 		}
 		s.active.Go(func() {
 			defer close(done)
-			rtt := s.measure(context.WithoutCancel(ctx), p.ID)
+			rtt := s.measure(context.WithoutCancel(ctx), ping, p.ID)
 			s.roundTrips.end(p.ID, rtt, time.Now())
 		})
 	}
@@ -97,7 +97,7 @@ func (s *Server) pingPeers(ctx context.Context, peers []node.Peer) {
 }
 
 // measure returns the round trip to a peer, or 0 if it does not answer within pongTimeout or the server stops.
-func (s *Server) measure(ctx context.Context, id peer.ID) time.Duration {
+func (s *Server) measure(ctx context.Context, ping pingFunc, id peer.ID) time.Duration {
 	s.roundTrips.slots <- struct{}{}
 	defer func() { <-s.roundTrips.slots }()
 	ctx, cancel := context.WithTimeout(ctx, pongTimeout)
@@ -109,6 +109,6 @@ func (s *Server) measure(ctx context.Context, id peer.ID) time.Duration {
 		case <-ctx.Done():
 		}
 	}()
-	pong, _ := s.node.Ping(ctx, id) // empty after an error
+	pong, _ := ping(ctx, id) // empty after an error
 	return pong.RTT
 }

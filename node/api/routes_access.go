@@ -90,7 +90,7 @@ type AccessOutcome struct {
 func (s *Server) registerAccess(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/access", "access", "Get the access list"),
 		func(ctx context.Context, _ *struct{}) (*output[AccessList], error) {
-			l, err := s.node.Access(ctx)
+			l, err := s.node.Replica().Access(ctx)
 			if err != nil {
 				return nil, s.fail(err, "")
 			}
@@ -152,7 +152,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		err = s.changeRule(ctx, c, id, &out)
 	case c.Do == "forget":
 		var done replica.ForgetResult
-		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
+		done, err = s.node.Replica().ForgetMember(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
 		out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
 	default:
 		err = s.grant(ctx, c, id, &out)
@@ -165,31 +165,26 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 
 // grant makes id an ordinary member or an authority.
 func (s *Server) grant(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
-	if needsNoList := len(s.node.Info().Authorities) == 0 && !c.Authority; needsNoList && s.full != nil {
+	if needsNoList := len(s.node.Info().Authorities) == 0 && !c.Authority; needsNoList {
 		var err error
-		out.Changed, err = s.full.Replica().Grant(ctx, id, c.DryRun)
+		out.Changed, err = s.node.Replica().Grant(ctx, id, c.DryRun)
 		return err
 	}
-	if out.WasReadOnly = s.isReadOnly(id); out.WasReadOnly {
-		impact, err := s.full.GrantImpact(ctx, id)
+	if out.WasReadOnly = s.node.Replica().ReadOnly(id); out.WasReadOnly {
+		impact, err := s.node.GrantImpact(ctx, id)
 		if err != nil {
 			return err
 		}
 		out.addCounts(impact)
 	}
-	err := s.editAccess(ctx, editOf(c, id), out)
+	var err error
+	if edit := grantEdit(id, c.Authority); c.DryRun {
+		_, err = s.node.Replica().EditAccess(ctx, edit.DryRun(&out.Changed))
+	} else {
+		out.Changed, err = s.node.Replica().EditAccess(ctx, edit)
+	}
 	if err == nil && c.Authority && !c.DryRun {
 		out.ListPending = !s.awaitListCopy(ctx, id)
-	}
-	return err
-}
-
-// editAccess applies edit, unless out is of a dry run, and sets out.Changed.
-func (s *Server) editAccess(ctx context.Context, edit replica.AccessEdit, out *AccessOutcome) (err error) {
-	if out.DryRun {
-		_, err = s.node.EditAccess(ctx, edit.DryRun(&out.Changed))
-	} else {
-		out.Changed, err = s.node.EditAccess(ctx, edit)
 	}
 	return err
 }
@@ -199,15 +194,11 @@ const listCopyTimeout = 4 * time.Second
 
 // awaitListCopy reports whether this node holds a new authority's own copy of the access list, which is written in one commit.
 func (s *Server) awaitListCopy(ctx context.Context, authority peer.ID) bool {
-	n, err := s.fullNode()
-	if err != nil {
-		return true // there is no way to tell
-	}
-	members, err := n.Topic(gossipstate.Members)
+	members, err := s.node.Topic(gossipstate.Members)
 	if err != nil {
 		return false
 	}
-	if _, err := n.Replica().Story(ctx, authority); err != nil {
+	if _, err := s.node.Replica().Story(ctx, authority); err != nil {
 		return false // it has not joined
 	}
 	ctx, cancel := context.WithTimeout(ctx, listCopyTimeout)
@@ -220,45 +211,14 @@ func (s *Server) awaitListCopy(ctx context.Context, authority peer.ID) bool {
 	return false
 }
 
-// memberForgetter is a Node that can keep and count the keys of a member that it forgets. The Node that Of returns is one.
-type memberForgetter interface {
-	ForgetMember(ctx context.Context, member peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error)
-}
-
-func (n ofNode) ForgetMember(ctx context.Context, member peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
-	return n.Replica().ForgetMember(ctx, member, o)
-}
-
-// The errors of a Node that is no memberForgetter.
-var (
-	errCannotKeep  = errors.New("this node cannot adopt keys")
-	errCannotCount = errors.New("this node cannot count keys")
-)
-
-func (s *Server) forget(ctx context.Context, id peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
-	if n, ok := extension[memberForgetter](s, o == replica.ForgetOptions{}); ok {
-		return n.ForgetMember(ctx, id, o)
-	}
-	if o.KeepKeys {
-		return replica.ForgetResult{}, errCannotKeep
-	}
-	if o.DryRun {
-		return replica.ForgetResult{}, errCannotCount
-	}
-	changed, err := s.node.Forget(ctx, id)
-	return replica.ForgetResult{Changed: changed}, err
-}
-
-// editOf is the change of the list that grants or revokes a membership.
-func editOf(c *AccessChange, id peer.ID) replica.AccessEdit {
-	return func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+// grantEdit is the change of the list that makes id an ordinary member or an authority.
+func grantEdit(id peer.ID, authority bool) replica.AccessEdit {
+	return func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
 		owner, err := replica.OwnerOf(id)
 		switch {
 		case err != nil:
 			return nil, err
-		case c.Do == "revoke":
-			return list.Revoke(by, owner)
-		case c.Authority:
+		case authority:
 			return list.Grant(owner, gossipstate.RoleAuthority), nil
 		default:
 			return list.Grant(owner, gossipstate.RoleMember), nil
@@ -272,7 +232,7 @@ func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) 
 	if err := s.checkUnambiguous(ctx, who); err != nil {
 		return "", err
 	}
-	list, err := s.node.Access(ctx)
+	list, err := s.node.Replica().Access(ctx)
 	if err != nil {
 		return "", s.fail(err, "")
 	}
@@ -303,10 +263,6 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	case errors.As(err, &unkept):
 		return problem(node.CodeQuotaExceeded, unkept.Error()+"; the member is not forgotten",
 			"wait until other nodes have adopted the keys (state.keep_after), or set them again on a node that may write them")
-	case errors.Is(err, errCannotKeep):
-		return invalid("body.keep_keys", "true", "is not supported by this node")
-	case errors.Is(err, errCannotCount):
-		return invalid("body.dry_run", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
 		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is not private, so it has no access list", s.node.Info().Network),
 			"to add a node, give it an address from 'p2pnode id --addrs'; to limit or remove members, restart one with --private, and invite the others")

@@ -87,12 +87,8 @@ func (s *Server) registerInvites(api huma.API) {
 type createInviteInput struct{ Body InviteRequest }
 
 func (s *Server) createInvite(ctx context.Context, in *createInviteInput) (*output[CreatedInvite], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	r := &in.Body
-	t, err := n.CreateInvite(ctx, node.InviteOptions{
+	t, err := s.node.CreateInvite(ctx, node.InviteOptions{
 		Expires: time.Duration(r.ExpiresSeconds * float64(time.Second)), Uses: r.Uses, Ephemeral: r.Ephemeral, Addrs: r.Addrs,
 		Name: r.Name, ReadOnly: r.ReadOnly,
 	})
@@ -107,11 +103,7 @@ type revokeInviteInput struct {
 }
 
 func (s *Server) revokeInvite(ctx context.Context, in *revokeInviteInput) (*output[RevokedInvite], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	changed, err := n.RevokeInvite(ctx, in.ID)
+	changed, err := s.node.RevokeInvite(ctx, in.ID)
 	if err != nil {
 		return nil, s.failAccess(ctx, err, "")
 	}

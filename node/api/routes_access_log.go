@@ -39,11 +39,7 @@ func withActor(ctx context.Context, r *http.Request, have rights) context.Contex
 }
 
 func (s *Server) accessLog(ctx context.Context, _ *struct{}) (*output[AccessLog], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	events, err := n.Replica().AccessLog()
+	events, err := s.node.Replica().AccessLog()
 	if err != nil {
 		return nil, s.failAccess(ctx, err, "")
 	}

@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -48,13 +46,6 @@ type TopicRemoval struct {
 	Owned      int    `json:"owned" doc:"its keys under ~/, which are always removed"`
 }
 
-// memberRemover is a Node that can retire members, as the one returned by Of can.
-type memberRemover interface {
-	RemoveMember(ctx context.Context, member peer.ID, o node.RemoveOptions) (node.Removal, error)
-}
-
-var _ memberRemover = ofNode{}
-
 func (r *Removal) options() (node.RemoveOptions, error) {
 	o := node.RemoveOptions{DryRun: r.DryRun, Force: r.Force}
 	switch {
@@ -82,14 +73,7 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		return nil, err
 	}
 	name := s.memberName(ctx, id)
-	var done node.Removal
-	if n, ok := extension[memberRemover](s, o == node.RemoveOptions{}); ok {
-		done, err = n.RemoveMember(ctx, id, o)
-	} else if o == (node.RemoveOptions{}) {
-		done.Changed, err = s.node.EditAccess(ctx, editOf(&AccessChange{Do: "revoke"}, id))
-	} else {
-		return nil, invalid("body", "", "has options that this node does not support")
-	}
+	done, err := s.node.RemoveMember(ctx, id, o)
 	if err != nil {
 		e := s.failAccess(ctx, err, id)
 		if in.Body.Retire && errors.Is(err, replica.ErrOpenNetwork) {

@@ -35,11 +35,7 @@ func (s *Server) registerAggregates(api huma.API) {
 }
 
 func (s *Server) aggregator(topic string) (*live.Aggregator, error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	a, err := n.Aggregator(topic)
+	a, err := s.node.Aggregator(topic)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -169,7 +165,7 @@ func (s *Server) watchAggregate(ctx context.Context, in *aggregateInput) (func(h
 		}
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, resumeWithState(hc, s.fullTopic(in.Topic), results), func(out *sender, r live.Result) (bool, error) {
+		relay(s, hc, resumeWithState(hc, s.topicOrNil(in.Topic), results), func(out *sender, r live.Result) (bool, error) {
 			return false, out.sendLatest(eventAggregate, aggregateOf(r, in.Samples))
 		})
 	}, nil

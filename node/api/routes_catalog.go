@@ -58,23 +58,19 @@ func (s *Server) catalog(ctx context.Context, name string) (*live.Services, *ser
 	if err := checkService(ctx, name); err != nil && name != "" {
 		return nil, nil, err
 	}
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, nil, err
-	}
 	if err := service.CheckName("name", name); err != nil && name != "" {
 		return nil, nil, s.failService(err, name)
 	}
 	select {
-	case <-n.Services().Synced():
+	case <-s.node.Services().Synced():
 	case <-time.After(catalogWait):
 	case <-ctx.Done():
 	}
-	c, err := n.Services().Catalog()
+	c, err := s.node.Services().Catalog()
 	if err != nil {
 		return nil, nil, s.failService(err, name)
 	}
-	return n.Services(), c.Shared(), nil
+	return s.node.Services(), c.Shared(), nil
 }
 
 func (s *Server) listService(ctx context.Context, in *serviceInput) (*output[ServiceInstances], error) {

@@ -81,12 +81,9 @@ func (s *Server) registerConsensus(api huma.API) {
 
 // operateGroup calls act, and returns the status after it.
 func (s *Server) operateGroup(act func(*consensus.Client) error) (*output[ConsensusStatus], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	c := n.Consensus()
-	if err = consensus.ErrNotConfigured; c.Status().State != consensus.StateOff {
+	c := s.node.Consensus()
+	err := consensus.ErrNotConfigured
+	if c.Status().State != consensus.StateOff {
 		err = act(c)
 	}
 	if err != nil {

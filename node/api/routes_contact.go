@@ -23,12 +23,9 @@ const contactHeader = apiclient.ContactHeader
 
 var keyReadPaths = []string{"/v1/state", "/v1/proof/", "/v1/watch/state"}
 
-// fullTopic returns a topic of the full node, or nil if there is no such node or topic.
-func (s *Server) fullTopic(name string) *replica.Topic {
-	if s.full == nil {
-		return nil
-	}
-	t, _ := s.full.Replica().Topic(name) // the operation reports an unknown topic
+// topicOrNil returns the named topic, or nil if the node is not on it.
+func (s *Server) topicOrNil(name string) *replica.Topic {
+	t, _ := s.node.Replica().Topic(name) // the operation reports an unknown topic
 	return t
 }
 
@@ -38,14 +35,14 @@ func (s *Server) setContactHeader(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet || !slices.ContainsFunc(keyReadPaths, requested) {
 		return
 	}
-	if t := s.fullTopic(r.URL.Query().Get("topic")); t != nil {
+	if t := s.topicOrNil(r.URL.Query().Get("topic")); t != nil {
 		w.Header().Set(contactHeader, string(t.Contact().State))
 	}
 }
 
 // withContact adds contactHeader to the response for err.
 func (s *Server) withContact(err error, topic string) error {
-	t := s.fullTopic(topic)
+	t := s.topicOrNil(topic)
 	if t == nil {
 		return err
 	}
@@ -78,15 +75,15 @@ func disputeWarning(own replica.Digest, answers []replica.Agreement) *Problem {
 
 // writeWarning returns the warning for a write to a topic on which the node is not current, and otherwise nil.
 func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
-	p := contactWarning(s.fullTopic(topic))
+	p := contactWarning(s.topicOrNil(topic))
 	switch {
 	case p == nil:
-	case p.Code == node.CodeNotAdmitted && !s.fullTopic(topic).Contact().Reader:
+	case p.Code == node.CodeNotAdmitted && !s.topicOrNil(topic).Contact().Reader:
 		info := s.node.Info()
 		p.Detail = fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write",
 			info.Network)
 		p.Hint = "p2pnode status shows why" // it may have reached no peer that could refuse it
-		if list, err := s.node.Access(ctx); err == nil && list.Refused {
+		if list, err := s.node.Replica().Access(ctx); err == nil && list.Refused {
 			p.Hint = fmt.Sprintf("ask an authority to run p2pnode access grant %s", info.ID)
 		}
 	default:

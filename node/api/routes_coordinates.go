@@ -41,19 +41,15 @@ func (s *Server) registerCoordinates(api huma.API) {
 }
 
 func (s *Server) coordinates(ctx context.Context, _ *struct{}) (*output[Page[Coordinate]], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	all, err := n.Coordinates(ctx)
+	all, err := s.node.Coordinates(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	members, err := s.node.Members(ctx)
+	members, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	own, items := all[n.Info().ID], []Coordinate{}
+	own, items := all[s.node.Info().ID], []Coordinate{}
 	for _, m := range members {
 		at := all[m.ID]
 		if at.Peers == 0 {
@@ -77,23 +73,20 @@ type rttInput struct {
 }
 
 func (s *Server) rtt(ctx context.Context, in *rttInput) (*output[RTT], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	var ends [2]peer.ID
+	var err error
 	for i, who := range []string{in.From, in.To} {
 		if who == "" {
-			ends[i] = n.Info().ID
+			ends[i] = s.node.Info().ID
 		} else if ends[i], err = s.resolve(ctx, who); err != nil {
 			return nil, err
 		}
 	}
-	rtt, err := n.RTT(ctx, ends[0], ends[1])
+	rtt, err := s.node.RTT(ctx, ends[0], ends[1])
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	members, err := s.node.Members(ctx)
+	members, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

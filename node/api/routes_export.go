@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"strconv"
 	"time"
@@ -76,12 +77,16 @@ func (s *Server) writeExport(hc huma.Context, o replica.ExportOptions) error {
 	}
 	rc := http.NewResponseController(w)
 	defer rc.SetWriteDeadline(time.Time{}) // the connection may serve other requests
-	out := exportWriter{out: deadlined{w, rc}}
-	info := s.node.Info()
+	return writeSnapshots(deadlined{w, rc}, s.node.Info(), o, s.node.Replica().Export(ctx, o))
+}
+
+// writeSnapshots writes the export that the node of info has made with the options o.
+func writeSnapshots(w io.Writer, info node.Info, o replica.ExportOptions, snapshots iter.Seq2[*replica.Snapshot, error]) error {
+	out := exportWriter{out: w}
 	if err := out.line(exportHead(info.Network, text(info.ID), o, time.Now())); err != nil {
 		return err
 	}
-	for snapshot, err := range s.node.Export(ctx, o) {
+	for snapshot, err := range snapshots {
 		if err != nil {
 			return err
 		}
@@ -176,21 +181,24 @@ func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput)
 		return nil, problem(node.CodeBadExport, fmt.Sprintf("line 1: the export is from network %q, but this node is on %q", clip(in.Head.Network), network),
 			"signatures are valid for one network only: import the file on a node of that network")
 	}
-	if s.full != nil {
-		in.Options.MaxMemory = s.full.Replica().MaxMemory()
-	}
+	in.Options.MaxMemory = s.node.Replica().MaxMemory()
 	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: o.DryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
 	if o.Adopt {
 		return report, s.adopt(ctx, in, replica.AdoptOptions{Prefix: o.Prefix, Overwrite: o.Overwrite}, report)
 	}
-	importer := s.node.Import(o.DryRun)
+	importer := s.node.Replica().Import(o.DryRun)
 	if err := report.takeAll(ctx, in, importer); err != nil {
 		return nil, err
 	}
 	if err := importer.Flush(ctx); err != nil {
-		e := s.fail(err, "")
-		e.Detail = "the imported state is in memory, but not on disk: " + e.Detail
-		return nil, e
+		return nil, s.failFlush(err)
 	}
 	return report, nil
+}
+
+// failFlush explains why an import is not on disk.
+func (s *Server) failFlush(err error) *Error {
+	e := s.fail(err, "")
+	e.Detail = "the imported state is in memory, but not on disk: " + e.Detail
+	return e
 }

@@ -40,11 +40,7 @@ type HandlerStatus struct {
 func (s *Server) registerHandlers(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/handlers", "handlers", "List the configured handlers and their counters"),
 		func(context.Context, *struct{}) (*output[Page[HandlerStatus]], error) {
-			n, err := s.fullNode()
-			if err != nil {
-				return nil, err
-			}
-			return &output[Page[HandlerStatus]]{Page[HandlerStatus]{Items: list(n.Handlers(), handlerStatusOf)}}, nil
+			return &output[Page[HandlerStatus]]{Page[HandlerStatus]{Items: list(s.node.Handlers(), handlerStatusOf)}}, nil
 		})
 }
 

@@ -27,15 +27,6 @@ const (
 	maxJobBody  = 6*nonce.MaxList + 128<<10 // the longest list with every character escaped, the longest payload, and the rest
 )
 
-// Jobs is the interface through which the API accesses the jobs of one topic. *worker.Pool implements it.
-type Jobs interface {
-	Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error)
-	Cancel(ctx context.Context, id nonce.JobID) error
-	Jobs(ctx context.Context) ([]nonce.Progress, error)
-	Job(ctx context.Context, id nonce.JobID) (nonce.Progress, error)
-	Watch(ctx context.Context, id nonce.JobID) iter.Seq2[nonce.Progress, error]
-}
-
 func (s *Server) registerJobs(api huma.API) {
 	submit := operation(api, http.MethodPost, "/v1/jobs", "job-submit", "Submit a job")
 	submit.DefaultStatus = http.StatusAccepted
@@ -52,8 +43,8 @@ func (s *Server) registerJobs(api huma.API) {
 	s.registerResults(api)
 }
 
-// work returns the Jobs of a topic and the topic's resolved name.
-func (s *Server) work(topic string) (Jobs, string, error) {
+// work returns the worker pool of a topic and the topic's resolved name.
+func (s *Server) work(topic string) (*worker.Pool, string, error) {
 	work, err := s.node.Work(topic)
 	if err != nil {
 		return nil, "", s.fail(err, "")
@@ -210,7 +201,7 @@ type jobInput struct {
 }
 
 // find looks up the job that a request names.
-func (s *Server) find(ctx context.Context, in *jobInput) (Jobs, string, nonce.Progress, error) {
+func (s *Server) find(ctx context.Context, in *jobInput) (*worker.Pool, string, nonce.Progress, error) {
 	none := nonce.Progress{}
 	work, topic, err := s.work(in.Topic)
 	if err != nil {
@@ -269,11 +260,7 @@ func (s *Server) cancelJob(ctx context.Context, in *jobInput) (*output[Job], err
 }
 
 func (s *Server) removeJob(ctx context.Context, in *jobInput) (*output[Job], error) {
-	pool, _, err := s.findInPool(ctx, &jobInput{TopicParam: in.TopicParam})
-	if err != nil {
-		return nil, err
-	}
-	_, topic, p, err := s.find(ctx, in)
+	pool, topic, p, err := s.find(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -290,48 +277,44 @@ const (
 	jobLook  = 50 * time.Millisecond
 )
 
-// await is like find, but waits up to jobComes for the job to arrive.
-func (s *Server) await(ctx context.Context, in *jobInput) (Jobs, string, nonce.Progress, error) {
+// awaitJob calls find until it has found its job, for up to jobComes. It returns the last error of find.
+func awaitJob(ctx context.Context, find func() error) error {
 	for end := time.Now().Add(jobComes); ; {
-		work, topic, p, err := s.find(ctx, in)
+		err := find()
 		if e, ok := errors.AsType[*Error](err); !ok || e.Code != node.CodeUnknownJob || time.Now().After(end) {
-			return work, topic, p, err
+			return err
 		}
 		select {
 		case <-time.After(jobLook):
 		case <-ctx.Done():
-			return work, topic, p, err
+			return err
 		}
 	}
 }
 
 func (s *Server) watchJob(ctx context.Context, in *jobInput) (func(huma.Context), error) {
-	work, topic, p, err := s.await(ctx, in)
+	var work *worker.Pool
+	var topic string
+	var p nonce.Progress
+	err := awaitJob(ctx, func() (err error) {
+		work, topic, p, err = s.find(ctx, in)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	return func(hc huma.Context) {
-		watch := func(ctx context.Context) iter.Seq2[nonce.Progress, error] {
-			return atMost(ctx, jobInterval, func(ctx context.Context) iter.Seq2[nonce.Progress, error] {
-				return untilOver(work.Watch(ctx, p.ID))
-			})
-		}
-		relay(s, hc, watch, func(out *sender, p nonce.Progress) (bool, error) {
-			j := jobOf(p, topic)
-			return j.Ended(), out.sendLatest(eventJob, j)
-		})
+		s.relayJob(hc, topic, func(ctx context.Context) iter.Seq2[nonce.Progress, error] { return work.Watch(ctx, p.ID) })
 	}, nil
 }
 
-// untilOver ends seq when the job ends, so that its final state is sent immediately.
-func untilOver(seq iter.Seq2[nonce.Progress, error]) iter.Seq2[nonce.Progress, error] {
-	return func(yield func(nonce.Progress, error) bool) {
-		for p, err := range seq {
-			if !yield(p, err) || err != nil || p.State.Over() {
-				return
-			}
-		}
-	}
+// relayJob answers with the progress of a job, at most once per jobInterval.
+func (s *Server) relayJob(hc huma.Context, topic string, progress func(context.Context) iter.Seq2[nonce.Progress, error]) {
+	paced := func(ctx context.Context) iter.Seq2[nonce.Progress, error] { return atMost(ctx, jobInterval, progress) }
+	relay(s, hc, paced, func(out *sender, p nonce.Progress) (bool, error) {
+		j := jobOf(p, topic)
+		return j.Ended(), out.sendLatest(eventJob, j)
+	})
 }
 
 // runningJobs returns the running jobs of the given topics. It skips topics that do not support jobs.

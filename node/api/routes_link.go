@@ -31,15 +31,11 @@ func (s *Server) registerLink(api huma.API) {
 }
 
 func (s *Server) link(ctx context.Context, topic string) (Link, error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return Link{}, err
-	}
-	link, err := n.Link(ctx, topic)
+	link, err := s.node.Link(ctx, topic)
 	if err != nil {
 		return Link{}, s.fail(err, "")
 	}
-	warning, err := n.CheckLink(ctx, link)
+	warning, err := s.node.CheckLink(ctx, link)
 	if err != nil {
 		return Link{}, s.fail(err, "")
 	}

@@ -44,11 +44,7 @@ func (s *Server) registerLocks(api huma.API) {
 // withConsensus makes a handler of a function that uses the node's consensus client.
 func withConsensus[I, O any](s *Server, f func(context.Context, *consensus.Client, *I) (O, error)) func(context.Context, *I) (*output[O], error) {
 	return func(ctx context.Context, in *I) (*output[O], error) {
-		n, err := s.fullNode()
-		if err != nil {
-			return nil, err
-		}
-		out, err := f(ctx, n.Consensus(), in)
+		out, err := f(ctx, s.node.Consensus(), in)
 		if err != nil {
 			return nil, s.lockError(err)
 		}
@@ -238,15 +234,11 @@ func (s *Server) watchLocks(ctx context.Context, in *watchLocksInput) (func(huma
 	if err := gossipstate.CheckName("lock", in.Name); in.Name != "" && err != nil {
 		return nil, invalidName(err)
 	}
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	if n.Consensus().Status().State == consensus.StateOff {
+	if s.node.Consensus().Status().State == consensus.StateOff {
 		return nil, s.fail(consensus.ErrNotConfigured, "")
 	}
 	observe := func(ctx context.Context) iter.Seq2[consensus.Holder, error] {
-		return n.Consensus().Observe(ctx, in.Name)
+		return s.node.Consensus().Observe(ctx, in.Name)
 	}
 	return func(hc huma.Context) {
 		relayChanges(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.sendNext(eventLock, lockOf(h)) })

@@ -56,11 +56,7 @@ func appendRecord(ctx context.Context, c *consensus.Client, in *broadcastInput) 
 }
 
 func (s *Server) watchLog(ctx context.Context, in *subscribeInput) (func(huma.Context), error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	after, err := in.start(ctx, n)
+	after, err := in.start(ctx, s.node)
 	if err != nil {
 		return nil, s.lockError(err)
 	}
@@ -71,7 +67,7 @@ func (s *Server) watchLog(ctx context.Context, in *subscribeInput) (func(huma.Co
 			}
 			// A consumer has the zero cursor while this node knows no group. Read reports no gap before its first record.
 			unplaced := in.Consumer != "" && after == consensus.Cursor{}
-			for d, err := range n.Consensus().Read(ctx, after) {
+			for d, err := range s.node.Consensus().Read(ctx, after) {
 				if unplaced && d.Cursor.Seq > 1 {
 					dropped := consensus.Cursor{Group: d.Cursor.Group, Seq: d.Cursor.Seq - 1}
 					if !yield(&consensus.Delivery{Cursor: dropped, Gap: consensus.Gap{From: 1, To: dropped.Seq}}, nil) {
@@ -143,11 +139,7 @@ func (in *subscribeInput) writeRecord(out *sender, start consensus.Cursor, d *co
 func logConsumerOf(c node.LogConsumer) Consumer { return Consumer{c.Name, c.Pending} }
 
 func (s *Server) listLogConsumers() (*output[Page[Consumer]], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	all, err := n.LogConsumers().List()
+	all, err := s.node.LogConsumers().List()
 	if err != nil {
 		return nil, s.lockError(err)
 	}
@@ -156,11 +148,7 @@ func (s *Server) listLogConsumers() (*output[Page[Consumer]], error) {
 
 // changeLogConsumer applies change to the consumers of the log, and responds with the consumer that it returns.
 func (s *Server) changeLogConsumer(change func(*node.LogConsumers) (node.LogConsumer, error)) (*output[Consumer], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	c, err := change(n.LogConsumers())
+	c, err := change(s.node.LogConsumers())
 	if err != nil {
 		return nil, s.lockError(err)
 	}

@@ -36,12 +36,8 @@ func memberStateOf(m replica.MemberInfo) MemberState {
 }
 
 func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	return func(hc huma.Context) {
-		follow := resumeWithState(hc, s.fullTopic(wire.Members), n.Replica().FollowMembers)
+		follow := resumeWithState(hc, s.topicOrNil(wire.Members), s.node.Replica().FollowMembers)
 		relayChanges(s, hc, follow, func(out *sender, e replica.MemberEvent) (bool, error) {
 			switch e.Kind {
 			case replica.Synced:

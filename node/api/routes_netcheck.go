@@ -38,7 +38,7 @@ func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[no
 	if in.Peer != "" {
 		info, err := s.locatePeer(ctx, in.Peer)
 		if err == nil && len(info.Addrs) > 0 {
-			_, err = s.connected(ctx, info, s.dial) // the node may not know this peer yet
+			_, err = s.connected(ctx, info, s.node.Dial) // the node may not know this peer yet
 		}
 		if err != nil {
 			return nil, err

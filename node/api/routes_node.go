@@ -66,13 +66,13 @@ func (s *Server) registerNode(api huma.API) {
 	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and exit")
 	stop.DefaultStatus = http.StatusAccepted
 	huma.Register(api, stop, func(ctx context.Context, in *stopInput) (*output[Health], error) {
-		if in.Drain && s.full != nil {
+		if in.Drain {
 			if err := s.drainAll(ctx); err != nil {
 				return nil, s.failJob(err, "")
 			}
 		}
-		if in.Restarting && s.full != nil {
-			s.full.AnnounceRestart(ctx)
+		if in.Restarting {
+			s.node.AnnounceRestart(ctx)
 		}
 		s.cfg.Logger.Info("stopping: requested through the API")
 		s.cfg.Stop()
@@ -86,10 +86,10 @@ type nodeInput struct {
 
 func (s *Server) nodeInfo(ctx context.Context, in *nodeInput) (*output[NodeInfo], error) {
 	info := nodeInfoOf(s.node.Info())
-	if !in.Secret || s.full == nil {
+	if !in.Secret {
 		return &output[NodeInfo]{info}, nil
 	}
-	withSecret := list(info.Addrs, s.full.WithSecret)
+	withSecret := list(info.Addrs, s.node.WithSecret)
 	if !mayHaveSecret(ctx) && !slices.Equal(withSecret, info.Addrs) {
 		return nil, problem(node.CodeTokenScope, "the addresses hold the network's secret, which needs a token with the scope admin",
 			"'p2pnode status' shows the plain addresses")
@@ -105,7 +105,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 	}
 	out := statusOfNode(st)
 	if len(st.Info.Authorities) > 0 {
-		access, err := s.node.Access(ctx)
+		access, err := s.node.Replica().Access(ctx)
 		if err != nil {
 			return nil, s.fail(err, "")
 		}
@@ -149,7 +149,7 @@ func (s *Server) members(ctx context.Context, in *membersInput) (*output[Page[Me
 }
 
 func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
-	all, err := s.node.Members(ctx)
+	all, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -178,14 +178,11 @@ func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberSto
 		if m.ID != id.String() {
 			continue
 		}
-		story, err := s.node.Story(ctx, id)
+		story, err := s.node.Replica().Story(ctx, id)
 		if err != nil && !errors.Is(err, replica.ErrNotFound) { // the member may have just been forgotten
 			return nil, s.fail(err, "")
 		}
-		return &output[MemberStory]{MemberStory{
-			Member: m, Story: list(story, transitionOf), PhiInterval: node.PhiEvery.Seconds(),
-			PhiHistory: list(s.node.PhiHistory(id), func(phi float64) float64 { return min(finite(phi), maxPhi) }),
-		}}, nil
+		return &output[MemberStory]{memberStoryOf(m, story, s.node.PhiHistory(id))}, nil
 	}
 	return nil, unknownMember(in.ID)
 }
@@ -202,12 +199,17 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		}
 		return id, nil
 	}
-	if who == "" {
-		return "", unknownMember(who) // must not match a member whose name is unknown
-	}
-	members, err := s.node.Members(ctx)
+	members, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return "", s.fail(err, "")
+	}
+	return findMember(members, who)
+}
+
+// findMember returns the member that has the name or the ID suffix who.
+func findMember(members []replica.Member, who string) (peer.ID, error) {
+	if who == "" {
+		return "", unknownMember(who) // must not match a member whose name is unknown
 	}
 	matches := choose(members, func(m replica.Member) bool { return m.Name == who })
 	if holders := choose(matches, func(m replica.Member) bool { return !m.NameTaken }); len(holders) > 0 {

@@ -13,7 +13,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -58,14 +57,21 @@ type peersInput struct {
 }
 
 func (s *Server) listPeers(ctx context.Context, in *peersInput) (*output[Page[Peer]], error) {
-	connected := s.node.Peers()
+	return &output[Page[Peer]]{s.peerPage(ctx, s.node.Ping, s.node.Peers(), in)}, nil
+}
+
+// pingFunc is node.Node.Ping.
+type pingFunc func(context.Context, peer.ID) (node.Pong, error)
+
+// peerPage lists the connected peers with their round trips.
+func (s *Server) peerPage(ctx context.Context, ping pingFunc, connected []node.Peer, in *peersInput) Page[Peer] {
 	if !in.NoPing {
-		s.pingPeers(ctx, connected)
+		s.pingPeers(ctx, ping, connected)
 	}
 	s.roundTrips.fill(connected, time.Now())
 	peers := list(connected, peerOf)
 	slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
-	return &output[Page[Peer]]{Page[Peer]{Items: peers}}, nil
+	return Page[Peer]{Items: peers}
 }
 
 type connectInput struct{ Body peerAddress }
@@ -76,8 +82,8 @@ func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], 
 		return nil, err
 	}
 	connect := s.node.Connect
-	if s.full != nil && len(info.Addrs) > 0 { // the user has given an address, and not a member
-		connect = func(ctx context.Context, info peer.AddrInfo) error { return s.full.ConnectAt(ctx, in.Body.Addr, info) }
+	if len(info.Addrs) > 0 { // the user has given an address, and not a member
+		connect = func(ctx context.Context, info peer.AddrInfo) error { return s.node.ConnectAt(ctx, in.Body.Addr, info) }
 	}
 	p, err := s.connected(ctx, info, connect)
 	if err != nil {
@@ -103,14 +109,6 @@ func (s *Server) connected(ctx context.Context, info peer.AddrInfo, connect func
 	}
 	return Peer{}, problem(node.CodePeerUnreachable, fmt.Sprintf("%s closed the connection immediately", info.ID),
 		"it may be at its connection limit, or may not admit this node")
-}
-
-// dial connects for a diagnostic, which admits no peer.
-func (s *Server) dial(ctx context.Context, info peer.AddrInfo) error {
-	if s.full == nil {
-		return s.node.Connect(ctx, info)
-	}
-	return s.full.Dial(ctx, info)
 }
 
 func itself() *Error {
@@ -148,12 +146,7 @@ func (s *Server) locatePeer(ctx context.Context, who string) (info peer.AddrInfo
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if s.full == nil {
-		info, err = bootstrap.Parse(who)
-	} else {
-		info, err = s.full.PeerAt(ctx, who)
-	}
-	if err != nil {
+	if info, err = s.node.PeerAt(ctx, who); err != nil {
 		return info, s.fail(err, "")
 	}
 	return info, nil
@@ -169,18 +162,20 @@ func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), e
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.connected(ctx, info, s.dial)
+	p, err := s.connected(ctx, info, s.node.Dial)
 	if err != nil {
 		return nil, err
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, func(ctx context.Context) iter.Seq2[Pong, error] { return s.pongs(ctx, info.ID, p.Name, in.Count) },
-			func(out *sender, p Pong) (bool, error) { return false, out.send(eventPong, 0, p) })
+		replies := func(ctx context.Context) iter.Seq2[Pong, error] {
+			return pongs(ctx, s.node.Ping, info.ID, p.Name, in.Count)
+		}
+		relay(s, hc, replies, func(out *sender, p Pong) (bool, error) { return false, out.send(eventPong, 0, p) })
 	}, nil
 }
 
 // pongs pings a peer count times and yields the result of each ping.
-func (s *Server) pongs(ctx context.Context, id peer.ID, name string, count int) iter.Seq2[Pong, error] {
+func pongs(ctx context.Context, ping pingFunc, id peer.ID, name string, count int) iter.Seq2[Pong, error] {
 	return func(yield func(Pong, error) bool) {
 		next := time.NewTicker(pingPause)
 		defer next.Stop()
@@ -192,7 +187,7 @@ func (s *Server) pongs(ctx context.Context, id peer.ID, name string, count int) 
 					return
 				}
 			}
-			p := s.pong(ctx, id)
+			p := pong(ctx, ping, id)
 			p.Name, p.Number = name, i+1
 			if ctx.Err() != nil || !yield(p, nil) {
 				return
@@ -201,10 +196,10 @@ func (s *Server) pongs(ctx context.Context, id peer.ID, name string, count int) 
 	}
 }
 
-func (s *Server) pong(ctx context.Context, id peer.ID) Pong {
+func pong(ctx context.Context, ping pingFunc, id peer.ID) Pong {
 	ctx, cancel := context.WithTimeout(ctx, pongTimeout)
 	defer cancel()
-	answer, err := s.node.Ping(ctx, id)
+	answer, err := ping(ctx, id)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return Pong{ID: id.String(), Error: fmt.Sprintf("no answer in %s", pongTimeout)}

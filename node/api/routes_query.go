@@ -112,10 +112,6 @@ func (s *Server) queryOptions(ctx context.Context, in *queryInput) (query.Option
 }
 
 func (s *Server) query(ctx context.Context, in *queryInput) (func(huma.Context), error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	o, err := s.queryOptions(ctx, in)
 	if err != nil {
 		return nil, err
@@ -124,7 +120,7 @@ func (s *Server) query(ctx context.Context, in *queryInput) (func(huma.Context),
 	events := func(ctx context.Context) iter.Seq2[any, error] {
 		return func(yield func(any, error) bool) {
 			sum := QuerySummary{Reasons: map[string]int{}}
-			for a, err := range n.Queries().Query(ctx, in.Name, payload, o) {
+			for a, err := range s.node.Queries().Query(ctx, in.Name, payload, o) {
 				answer := queryAnswerOf(a)
 				if !yield(answer, err) || err != nil {
 					return

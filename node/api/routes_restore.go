@@ -101,7 +101,6 @@ func (s *Server) restore(_ context.Context, o *RestoreOptions) (*huma.StreamResp
 type restorer struct {
 	server  *Server
 	options *RestoreOptions
-	node    *node.Node
 	file    *backupReader
 	state   *replica.Restoration
 	report  RestoreReport
@@ -121,24 +120,21 @@ func (r *restorer) read(ctx context.Context, body io.Reader) (err error) {
 	if o.AccessOnly && (o.onlyKeys() || o.Overwrite) {
 		return invalid("query.access_only", "true", "cannot be combined with a topic, a prefix or overwrite")
 	}
-	if r.node, err = r.server.fullNode(); err != nil {
-		return err
-	}
 	if r.file, err = openBackup(ctx, body); err != nil {
 		return err
 	}
 	head := r.file.head
-	if want := cmp.Or(o.FromNetwork, r.node.Info().Network); head.Network != want {
+	if want := cmp.Or(o.FromNetwork, r.server.node.Info().Network); head.Network != want {
 		return problem(node.CodeBadBackup, fmt.Sprintf("nothing was restored: the backup is of network %q, not %q", head.Network, want),
 			"to restore it here, add --from-network "+head.Network)
 	}
 	keys := replica.AdoptOptions{Prefix: o.Prefix, DryRun: o.DryRun, Overwrite: o.Overwrite}
-	if r.state, err = r.node.Replica().Restore(head.Network, head.Authorities, keys); err != nil {
+	if r.state, err = r.server.node.Replica().Restore(head.Network, head.Authorities, keys); err != nil {
 		return r.file.lines.fatal(err)
 	}
 	selected := replica.ReadOptions{
 		Keep:      func(topic, key string) bool { return o.selects(topic) && strings.HasPrefix(key, o.Prefix) },
-		MaxMemory: r.node.Replica().MaxMemory(),
+		MaxMemory: r.server.node.Replica().MaxMemory(),
 	}
 	err = r.file.readAll(selected, func(s *replica.Snapshot) error {
 		if s.Topic() != wire.Members && !o.selects(s.Topic()) {
@@ -163,7 +159,7 @@ func (r *restorer) addJobs(s *replica.Snapshot) error {
 			r.jobBytes += e.Size()
 		}
 	}
-	if r.jobBytes > r.node.Replica().MaxMemory() {
+	if r.jobBytes > r.server.node.Replica().MaxMemory() {
 		return replica.ErrBackupTooLarge
 	}
 	return nil
@@ -202,7 +198,7 @@ func (r *restorer) failed(what string, err error) {
 }
 
 func (r *restorer) restoreLog(ctx context.Context) {
-	done, err := r.node.Consensus().Restore(ctx, &r.file.log, r.options.DryRun)
+	done, err := r.server.node.Consensus().Restore(ctx, &r.file.log, r.options.DryRun)
 	switch r.report.Tokens = done.Tokens; {
 	case !done.Tokens:
 		r.failed("the log and the fencing tokens", err)
@@ -227,9 +223,9 @@ func (r *restorer) restoreAccess(ctx context.Context) {
 }
 
 func (r *restorer) restoreTopic(ctx context.Context, name string) error {
-	joins := !slices.Contains(r.node.Topics(), name)
+	joins := !slices.Contains(r.server.node.Topics(), name)
 	if joins && !r.options.DryRun {
-		if err := r.node.JoinTopic(ctx, name); err != nil {
+		if err := r.server.node.JoinTopic(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -253,7 +249,7 @@ func (r *restorer) restoreJobs(ctx context.Context, topic *RestoredTopic) error 
 	if topic.Joined && r.options.DryRun {
 		name = "" // the topic has no pool yet, and any other can count its jobs
 	}
-	pool, err := r.node.Work(name)
+	pool, err := r.server.node.Work(name)
 	if err != nil {
 		return err
 	}

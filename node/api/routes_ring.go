@@ -45,14 +45,10 @@ type ReplicasParam struct {
 
 // ring returns the ring that a request names, which need not have members.
 func (s *Server) ring(ctx context.Context, in RingParam) (*live.Ring, error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithCancel(ctx) // the call waits while the node is starting
 	defer cancel()
 	defer s.cancelAtClose(cancel)()
-	r, err := n.Ring(ctx, in.Topic, in.Name)
+	r, err := s.node.Ring(ctx, in.Topic, in.Name)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -60,11 +56,7 @@ func (s *Server) ring(ctx context.Context, in RingParam) (*live.Ring, error) {
 }
 
 func (s *Server) rings(ctx context.Context, in *TopicParam) (*output[Page[RingSummary]], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	rings, err := n.Rings(in.Topic)
+	rings, err := s.node.Rings(in.Topic)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -134,11 +126,7 @@ func (s *Server) ringStatus(ctx context.Context, in *ringStatusInput) (*output[R
 
 // ringViews compares the fingerprints of all live nodes with own.
 func (s *Server) ringViews(ctx context.Context, in RingParam, own ring.Fingerprint) ([]RingView, error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	views, err := n.AskRing(ctx, in.Topic, in.Name)
+	views, err := s.node.AskRing(ctx, in.Topic, in.Name)
 	return list(views, func(v node.RingView) RingView {
 		if v.Err != nil {
 			return RingView{ID: text(v.ID), Name: v.Name, Error: v.Err.Error()}
@@ -258,7 +246,7 @@ func (s *Server) watchRing(ctx context.Context, in *ringWatchInput) (func(huma.C
 	}
 	watch := func(ctx context.Context) iter.Seq2[live.Change, error] { return r.Watch(ctx, in.Replicas) }
 	return func(hc huma.Context) {
-		relayChanges(s, hc, resumeWithState(hc, s.fullTopic(in.Topic), watch), func(out *sender, c live.Change) (bool, error) {
+		relayChanges(s, hc, resumeWithState(hc, s.topicOrNil(in.Topic), watch), func(out *sender, c live.Change) (bool, error) {
 			return false, out.sendNext(EventRing, RingChange{
 				Fingerprint: c.Fingerprint.String(), Member: c.Member,
 				Gained: append([]ring.Partition{}, c.Gained...), Lost: append([]ring.Partition{}, c.Lost...), // [] rather than null

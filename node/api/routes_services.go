@@ -63,33 +63,29 @@ func (in *putInstanceInput) definition() (_ service.Definition, err error) {
 }
 
 func (s *Server) putInstance(ctx context.Context, in *putInstanceInput) (*output[ServiceInstance], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
 	d, err := in.definition()
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkService(ctx, d.Name), s.checkInstance(ctx, n, in.ID)); err != nil {
+	if err := cmp.Or(checkService(ctx, d.Name), s.checkInstance(ctx, in.ID)); err != nil {
 		return nil, err
 	}
-	err = n.Services().Register(ctx, d)
+	err = s.node.Services().Register(ctx, d)
 	if errors.Is(err, live.ErrNotAllowed) {
 		return nil, problem(node.CodeNotAllowed, err.Error()+" "+d.Name,
-			fmt.Sprintf("ask an authority to run: p2pnode access grant %s --write '%s%s'", n.Info().ID, service.Prefix, d.Name))
+			fmt.Sprintf("ask an authority to run: p2pnode access grant %s --write '%s%s'", s.node.Info().ID, service.Prefix, d.Name))
 	} else if err != nil {
 		return nil, s.failService(err, in.ID)
 	}
-	return s.ownInstance(ctx, n, in.ID)
+	return s.ownInstance(ctx, in.ID)
 }
 
 // checkInstance returns an error if this node has an instance with the ID, of a service that the request of ctx may not use.
-func (s *Server) checkInstance(ctx context.Context, n *node.Node, id string) error {
+func (s *Server) checkInstance(ctx context.Context, id string) error {
 	if !rightsOf(ctx).limited() {
 		return nil
 	}
-	switch e, err := n.Services().Own(ctx, id); {
+	switch e, err := s.node.Services().Own(ctx, id); {
 	case errors.Is(err, live.ErrNotRegistered):
 		return nil
 	case err != nil:
@@ -99,13 +95,13 @@ func (s *Server) checkInstance(ctx context.Context, n *node.Node, id string) err
 	}
 }
 
-func (s *Server) ownInstance(ctx context.Context, n *node.Node, id string) (*output[ServiceInstance], error) {
-	e, err := n.Services().Own(ctx, id)
+func (s *Server) ownInstance(ctx context.Context, id string) (*output[ServiceInstance], error) {
+	e, err := s.node.Services().Own(ctx, id)
 	if err != nil {
 		return nil, s.failService(err, id)
 	}
-	self := &service.Node{ID: text(n.Info().ID), Name: n.Info().Name, Status: "alive"}
-	if c, err := n.Services().Catalog(); err == nil {
+	self := &service.Node{ID: text(s.node.Info().ID), Name: s.node.Info().Name, Status: "alive"}
+	if c, err := s.node.Services().Catalog(); err == nil {
 		self = cmp.Or(c.Self(), self)
 		own := service.NewCatalog(0).With(service.Update{ID: self.ID, Node: self, Entries: []service.Entry{e}})
 		return &output[ServiceInstance]{serviceInstanceOf(own.InstancesOn(self.ID)[0])}, nil
@@ -119,21 +115,17 @@ type renewInput struct {
 }
 
 func (s *Server) renewInstance(ctx context.Context, in *renewInput) (*output[ServiceInstance], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	if err := s.checkInstance(ctx, n, in.ID); err != nil {
+	if err := s.checkInstance(ctx, in.ID); err != nil {
 		return nil, err
 	}
 	var failure error
 	if in.Body != nil && in.Body.Failure != "" {
 		failure = errors.New(in.Body.Failure)
 	}
-	if err := n.Services().Renew(ctx, in.ID, failure); err != nil {
+	if err := s.node.Services().Renew(ctx, in.ID, failure); err != nil {
 		return nil, s.failService(err, in.ID)
 	}
-	return s.ownInstance(ctx, n, in.ID)
+	return s.ownInstance(ctx, in.ID)
 }
 
 type deleteInstanceInput struct {
@@ -141,18 +133,14 @@ type deleteInstanceInput struct {
 }
 
 func (s *Server) deleteInstance(ctx context.Context, in *deleteInstanceInput) (*output[ServiceInstance], error) {
-	n, err := s.fullNode()
+	if err := s.checkInstance(ctx, in.ID); err != nil {
+		return nil, err
+	}
+	removed, err := s.ownInstance(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkInstance(ctx, n, in.ID); err != nil {
-		return nil, err
-	}
-	removed, err := s.ownInstance(ctx, n, in.ID)
-	if err != nil {
-		return nil, err
-	}
-	if err := n.Services().Deregister(ctx, in.ID); err != nil {
+	if err := s.node.Services().Deregister(ctx, in.ID); err != nil {
 		return nil, s.failService(err, in.ID)
 	}
 	return removed, nil
@@ -164,14 +152,10 @@ type maintenanceInput struct {
 }
 
 func (s *Server) setMaintenance(ctx context.Context, in *maintenanceInput) (*output[ServiceMaintenance], error) {
-	n, err := s.fullNode()
-	if err != nil {
+	if err := s.checkInstance(ctx, in.ID); err != nil {
 		return nil, err
 	}
-	if err := s.checkInstance(ctx, n, in.ID); err != nil {
-		return nil, err
-	}
-	if err := n.Services().SetMaintenance(ctx, in.ID, in.Body.Enabled, in.Body.Reason); err != nil {
+	if err := s.node.Services().SetMaintenance(ctx, in.ID, in.Body.Enabled, in.Body.Reason); err != nil {
 		return nil, s.failService(err, in.ID)
 	}
 	return &output[ServiceMaintenance]{in.Body}, nil

@@ -59,7 +59,7 @@ func (s *Server) registerState(api huma.API) {
 }
 
 // topic looks up the topic that a request names.
-func (s *Server) topic(name string) (Topic, error) {
+func (s *Server) topic(name string) (*replica.Topic, error) {
 	t, err := s.node.Topic(name)
 	if err != nil {
 		return nil, s.fail(err, "")
@@ -144,18 +144,17 @@ type ownerState struct {
 	root gossipstate.Root
 }
 
-// listVisible lists at least o.Limit entries that are not hidden, if there are that many. It also works with a Topic that ignores
-// After and Limit.
-func listVisible(ctx context.Context, t Topic, o replica.ListOptions) (visible []replica.Value, err error) {
+// listVisible lists at least o.Limit entries that are not hidden, if there are that many.
+func listVisible(ctx context.Context, t *replica.Topic, o replica.ListOptions) (visible []replica.Value, err error) {
 	for len(visible) < o.Limit {
 		values, err := t.List(ctx, o)
 		if err != nil {
 			return nil, err
 		}
-		after, complete := cursor{o.After, o.AfterOwner}, len(values) != o.Limit
-		if values = slices.DeleteFunc(values, func(v replica.Value) bool { return !after.before(v) }); len(values) == 0 {
+		if len(values) == 0 {
 			break
 		}
+		complete := len(values) < o.Limit
 		o.After, o.AfterOwner = values[len(values)-1].Key, values[len(values)-1].Owner
 		if values = slices.DeleteFunc(values, func(v replica.Value) bool { return hidden(v.Key, o.Prefix) }); len(visible) == 0 {
 			visible = values // usually all of them, which need no copy
@@ -173,11 +172,6 @@ func listVisible(ctx context.Context, t Topic, o replica.ListOptions) (visible [
 type cursor struct {
 	key   string
 	owner peer.ID
-}
-
-// before reports whether c comes before v in the order of a list.
-func (c cursor) before(v replica.Value) bool {
-	return cmp.Or(strings.Compare(c.key, v.Key), strings.Compare(string(c.owner), string(v.Owner))) < 0
 }
 
 // String encodes c for clients, which treat it as opaque: base64 of the length-prefixed owner ID, followed by the key.
@@ -254,7 +248,7 @@ func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 }
 
 // past responds with a key's history, or with one version from it.
-func (s *Server) past(ctx context.Context, t Topic, in *oneInput, owner peer.ID) (*valueOutput, error) {
+func (s *Server) past(ctx context.Context, t *replica.Topic, in *oneInput, owner peer.ID) (*valueOutput, error) {
 	versions, err := t.History(ctx, in.Key, owner)
 	if err != nil {
 		return nil, s.fail(err, in.Key)
@@ -334,13 +328,13 @@ func (s *Server) set(ctx context.Context, in *setInput) (*writtenOutput, error) 
 		o.TTL = ttl
 	}
 	value := bytes.Clone(in.RawBody) // huma reuses the buffer
-	return s.write(ctx, &in.WriteParams, o, func(t Topic, o replica.WriteOptions) (replica.Written, error) {
+	return s.write(ctx, &in.WriteParams, o, func(t *replica.Topic, o replica.WriteOptions) (replica.Written, error) {
 		return t.Set(ctx, in.Key, value, o)
 	})
 }
 
 func (s *Server) delete(ctx context.Context, in *WriteParams) (*writtenOutput, error) {
-	return s.write(ctx, in, replica.WriteOptions{}, func(t Topic, o replica.WriteOptions) (replica.Written, error) {
+	return s.write(ctx, in, replica.WriteOptions{}, func(t *replica.Topic, o replica.WriteOptions) (replica.Written, error) {
 		return t.Delete(ctx, in.Key, o)
 	})
 }
@@ -348,7 +342,7 @@ func (s *Server) delete(ctx context.Context, in *WriteParams) (*writtenOutput, e
 // write implements the common part of PUT and DELETE: it parses the conditions, calls do, and then waits for
 // confirmations.
 func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOptions,
-	do func(Topic, replica.WriteOptions) (replica.Written, error),
+	do func(*replica.Topic, replica.WriteOptions) (replica.Written, error),
 ) (*writtenOutput, error) {
 	err := checkWritable(in.Key)
 	if err != nil {
@@ -441,7 +435,7 @@ func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreement
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	members, err := s.node.Members(ctx)
+	members, err := s.node.Replica().Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -453,6 +447,6 @@ func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreement
 		return nil, s.fail(err, "")
 	}
 	all := agreementsOf(own, answers, names)
-	all.Warning = cmp.Or(contactWarning(s.fullTopic(in.Topic)), disputeWarning(own, answers))
+	all.Warning = cmp.Or(contactWarning(s.topicOrNil(in.Topic)), disputeWarning(own, answers))
 	return &output[Agreements]{all}, nil
 }

@@ -32,21 +32,13 @@ func (s *Server) registerTags(api huma.API) {
 }
 
 func (s *Server) tags(context.Context, *struct{}) (*output[NodeTags], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	return &output[NodeTags]{NodeTags(n.Tags())}, nil
+	return &output[NodeTags]{NodeTags(s.node.Tags())}, nil
 }
 
 type tagsInput struct{ Body TagChange }
 
 func (s *Server) setTags(ctx context.Context, in *tagsInput) (*output[NodeTags], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	tags, err := n.SetTags(ctx, node.TagChange(in.Body))
+	tags, err := s.node.SetTags(ctx, node.TagChange(in.Body))
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

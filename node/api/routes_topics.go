@@ -78,15 +78,11 @@ func (s *Server) leaveTopic(ctx context.Context, in *leaveTopicInput) (*output[T
 
 // topicsAfter applies change and returns the topics.
 func (s *Server) topicsAfter(ctx context.Context, change func(*node.Node) error) (*output[Topics], error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, err
-	}
-	if err := change(n); err != nil {
+	if err := change(s.node); err != nil {
 		return nil, s.fail(err, "")
 	}
-	joined, configured := n.Topics(), n.ConfiguredTopics()
-	holders, err := holdersByTopic(ctx, n.Replica(), slices.Concat(joined, configured))
+	joined, configured := s.node.Topics(), s.node.ConfiguredTopics()
+	holders, err := holdersByTopic(ctx, s.node.Replica(), slices.Concat(joined, configured))
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -96,7 +92,7 @@ func (s *Server) topicsAfter(ctx context.Context, change func(*node.Node) error)
 			Topic: name, Joined: slices.Contains(joined, name), Default: name == joined[0], Configured: slices.Contains(configured, name),
 			Holders: holders[name],
 		}
-		if t := s.fullTopic(name); t != nil {
+		if t := s.topicOrNil(name); t != nil {
 			c := t.Contact()
 			info.Contact, info.LastContact, info.Warning = string(c.State), Time{c.Last}, contactWarning(t)
 		}

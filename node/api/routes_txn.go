@@ -125,11 +125,7 @@ func (s *Server) txn(ctx context.Context, in *txnInput) (*output[TxnResult], err
 
 // transact runs txn on the named topic.
 func (s *Server) transact(ctx context.Context, topic string, txn replica.Txn) (t *replica.Topic, r replica.TxnResult, err error) {
-	n, err := s.fullNode()
-	if err != nil {
-		return nil, r, err
-	}
-	if t, err = n.Topic(topic); err == nil {
+	if t, err = s.node.Topic(topic); err == nil {
 		r, err = t.Transact(ctx, txn)
 	}
 	var conflict *replica.ConflictError

@@ -49,11 +49,6 @@ func (in *watchInput) omits(e replica.Event) bool {
 	return in.SkipUnchanged && (e.Kind == replica.Lost || rewritten && bytes.Equal(e.Old.Value, e.New.Value))
 }
 
-// changeWatcher is a Topic that can be watched without a snapshot, as a *replica.Topic can.
-type changeWatcher interface {
-	Changes(ctx context.Context, prefix string) iter.Seq2[replica.Event, error]
-}
-
 // watchBurst is the interval below which the events of a state watch share flushes. Guess: less than a commit takes.
 const watchBurst = 100 * time.Microsecond
 
@@ -62,8 +57,8 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 		return nil, invalid("query.prefix", "", "must name a key if exact is true")
 	}
 	w := stateWriter{server: s, omits: in.omits, snapshot: in.Initial}
-	begin := func(ctx context.Context, t Topic) iter.Seq2[replica.Event, error] {
-		if t, ok := t.(changeWatcher); ok && !in.Initial {
+	begin := func(ctx context.Context, t *replica.Topic) iter.Seq2[replica.Event, error] {
+		if !in.Initial {
 			return t.Changes(ctx, in.Prefix)
 		}
 		return t.Watch(ctx, in.Prefix)
@@ -78,7 +73,7 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 			return nil, invalid(location, text, "is not a number below 2^64")
 		}
 		w.last = since
-		begin = func(ctx context.Context, t Topic) iter.Seq2[replica.Event, error] {
+		begin = func(ctx context.Context, t *replica.Topic) iter.Seq2[replica.Event, error] {
 			return t.Resume(ctx, in.Prefix, since)
 		}
 	}
@@ -177,13 +172,16 @@ func (s *Server) watchEvents(_ context.Context, in *eventsInput) (func(huma.Cont
 			}
 		}
 	}
-	return func(hc huma.Context) {
-		relayChanges(s, hc, s.node.WatchMembers, func(out *sender, t replica.Transition) (bool, error) {
-			if t.ID == "" {
-				s.metrics.gaps.Inc()
-				return false, out.sendNext(EventGap, Gap{})
-			}
-			return false, out.sendNext(eventMember, transitionOf(t))
-		})
-	}, nil
+	return func(hc huma.Context) { s.relayTransitions(hc, s.node.Replica().WatchMembers) }, nil
+}
+
+// relayTransitions answers with the changes of the members' status. The zero Transition stands for missed ones.
+func (s *Server) relayTransitions(hc huma.Context, transitions func(context.Context) iter.Seq2[replica.Transition, error]) {
+	relayChanges(s, hc, transitions, func(out *sender, t replica.Transition) (bool, error) {
+		if t.ID == "" {
+			s.metrics.gaps.Inc()
+			return false, out.sendNext(EventGap, Gap{})
+		}
+		return false, out.sendNext(eventMember, transitionOf(t))
+	})
 }

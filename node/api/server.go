@@ -150,8 +150,7 @@ func (c *Config) secured(e endpoint) error {
 // Server serves the API of one node.
 type Server struct {
 	logQueue  *callback.Queue // of cfg.Logger
-	node      Node
-	full      *node.Node // the node that the field node wraps, or nil
+	node      *node.Node
 	cfg       Config
 	listen    endpoint
 	tokens    tokenSet
@@ -182,7 +181,10 @@ type Server struct {
 }
 
 // New returns a server for n. It does not listen or start any goroutine; see Listen and Serve.
-func New(n Node, cfg Config) (*Server, error) {
+func New(n *node.Node, cfg Config) (*Server, error) {
+	if n == nil {
+		return nil, errors.New("the node is nil")
+	}
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("api config: %w", err)
 	}
@@ -199,7 +201,6 @@ func New(n Node, cfg Config) (*Server, error) {
 	s := &Server{
 		logQueue:  logQueue,
 		node:      n,
-		full:      n.Info().Node(),
 		cfg:       cfg,
 		listen:    listen,
 		metrics:   newMetrics(n),
@@ -226,6 +227,11 @@ func New(n Node, cfg Config) (*Server, error) {
 	s.handler, s.probes = s.handlerFor(withoutToken), s.guard(open, refuseAllButProbes)
 	return s, nil
 }
+
+// Of returns n.
+//
+// Deprecated: Pass the node to [New] directly.
+func Of(n *node.Node) *node.Node { return n }
 
 // handlerFor returns the handler of a listener on which requests without a token have the given rights.
 func (s *Server) handlerFor(listener rights) http.Handler {

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -44,7 +44,7 @@ func TestValidateReportsEveryInvalidConfigField(t *testing.T) {
 		"unix:/" + strings.Repeat("d", locate.MaxSocketPath): fmt.Sprint(locate.MaxSocketPath, "-byte limit"),
 	} {
 		cfg := config(t, addr)
-		_, err := New(newFakeNode(), cfg)
+		_, err := New(idleNode, cfg)
 		var wrong *ListenError
 		require.ErrorAs(t, err, &wrong, addr)
 		require.ErrorContains(t, err, reason)
@@ -64,7 +64,7 @@ func TestValidateReportsEveryInvalidConfigField(t *testing.T) {
 
 func TestSocketIsPrivateAndRemovedOnStop(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	info, err := os.Lstat(s.socket)
 	require.NoError(t, err)
 	require.Equal(t, os.ModeSocket|0o600, info.Mode())
@@ -81,7 +81,7 @@ func TestSocketPathOfMaximumLengthWorks(t *testing.T) {
 	dir := sockettest.Dir(t)
 	path := filepath.Join(dir, strings.Repeat("s", locate.MaxSocketPath-len(dir)-1))
 	require.Len(t, path, locate.MaxSocketPath)
-	server, err := New(newFakeNode(), config(t, "unix:"+path))
+	server, err := New(idleNode, config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	require.NoError(t, server.Close())
@@ -89,8 +89,8 @@ func TestSocketPathOfMaximumLengthWorks(t *testing.T) {
 
 func TestSecondServerIsRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	second, err := New(newFakeNode(), config(t, "unix:"+s.socket))
+	s := serve(t, idleNode)
+	second, err := New(idleNode, config(t, "unix:"+s.socket))
 	require.NoError(t, err)
 	var refused *ListenError
 	require.ErrorAs(t, second.Serve(t.Context()), &refused)
@@ -119,7 +119,7 @@ func TestSocketOfADeadNodeIsReplaced(t *testing.T) {
 	require.ErrorAs(t, err, &unreachable)
 	require.True(t, unreachable.Stale())
 
-	server, err := New(newFakeNode(), config(t, "unix:"+path))
+	server, err := New(idleNode, config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	require.NoError(t, server.Close())
@@ -144,7 +144,7 @@ func TestRegularFileAtSocketPathIsNotRemoved(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
 	require.NoError(t, os.WriteFile(path, []byte("precious"), 0o600))
-	server, err := New(newFakeNode(), config(t, "unix:"+path))
+	server, err := New(idleNode, config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.ErrorContains(t, server.Listen(), "not a socket")
 	text, err := os.ReadFile(path)
@@ -155,7 +155,7 @@ func TestRegularFileAtSocketPathIsNotRemoved(t *testing.T) {
 func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(sockettest.Dir(t), "api.sock")
-	server, err := New(newFakeNode(), config(t, "unix:"+path))
+	server, err := New(idleNode, config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	require.NoError(t, os.Rename(path, path+".old")) // prevents reuse of its inode
@@ -167,7 +167,7 @@ func TestSocketOfASuccessorIsNotRemoved(t *testing.T) {
 func TestSocketDirectoryIsCreated(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(sockettest.Dir(t), "a", "b")
-	server, err := New(newFakeNode(), config(t, "unix:"+filepath.Join(dir, "api.sock")))
+	server, err := New(idleNode, config(t, "unix:"+filepath.Join(dir, "api.sock")))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	defer server.Close()
@@ -178,7 +178,7 @@ func TestSocketDirectoryIsCreated(t *testing.T) {
 
 func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
 	t.Parallel()
-	server, err := New(newFakeNode(), config(t, "tcp://127.0.0.1:0"))
+	server, err := New(labNode(t, "n1"), config(t, "tcp://127.0.0.1:0"))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	ctx, cancel := context.WithCancel(t.Context())
@@ -191,7 +191,7 @@ func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
 	_, err = client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
 
-	second, err := New(newFakeNode(), config(t, server.Addr()))
+	second, err := New(idleNode, config(t, server.Addr()))
 	require.NoError(t, err)
 	var refused *ListenError
 	require.ErrorAs(t, second.Listen(), &refused)
@@ -205,7 +205,7 @@ func TestAPIIsServedOnLoopbackTCP(t *testing.T) {
 
 func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode(), "Node.internal", "[fd00::1]")
+	s := serve(t, labNode(t, "n1"), "Node.internal", "[fd00::1]")
 	for name, c := range map[string]struct {
 		header []string
 		code   string // empty if the request is served
@@ -244,7 +244,7 @@ func TestForeignHostsAndOriginsAreRefused(t *testing.T) {
 
 func TestUnknownPathsAndMethodsReturnProblemDocuments(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for request, code := range map[string]string{
 		"GET /":                   node.CodeNotFound,
 		"GET /v2/status":          node.CodeNotFound,
@@ -271,18 +271,20 @@ func TestUnknownPathsAndMethodsReturnProblemDocuments(t *testing.T) {
 	require.NotEmpty(t, s.raw("POST", "/v1/status", "").header.Get("Allow"))
 }
 
-type panickingNode struct{ *fakeNode }
-
-func (panickingNode) Status(context.Context) (node.Status, error) { panic("boom") }
+func TestNewRefusesANilNode(t *testing.T) {
+	t.Parallel()
+	_, err := New(nil, config(t, "unix:none"))
+	require.EqualError(t, err, "the node is nil")
+}
 
 func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
 	t.Parallel()
-	n := panickingNode{newFakeNode()}
 	var log strings.Builder
 	cfg := config(t, "unix:none")
 	cfg.Logger = unqueued(slog.NewTextHandler(&log, nil))
-	server, err := New(n, cfg)
+	server, err := New(idleNode, cfg)
 	require.NoError(t, err)
+	replace(server, "/v1/status", func(huma.Context) { panic("boom") })
 	a := inProcess(t, handlerOf(server), "GET", "/v1/status")
 	e := a.problem(t)
 	require.Equal(t, node.CodeInternal, e.Code)
@@ -293,15 +295,14 @@ func TestHandlerPanicIsLoggedAndReturnsAnError(t *testing.T) {
 
 func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	events.one()
 	waited := make(chan error, 1)
 	go func() {
-		_, err := s.client.Set(context.Background(), "k", nil, WriteOptions{Wait: "all", WaitTimeout: time.Minute})
+		_, err := s.client.Set(context.Background(), "k", nil, WriteOptions{Wait: "1", WaitTimeout: 2 * patience})
 		waited <- err
 	}()
-	<-s.node.main().waiting
 	require.Equal(t, "put k=", short(events.one()))
 	s.cancel()
 	require.NoError(t, <-s.done)
@@ -310,7 +311,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 	require.ErrorIs(t, err, apiclient.ErrStreamEnded, "it was not cut off")
 	err = <-waited
 	require.Equal(t, node.CodeNotSeen, codeOf(t, err), "the write stands")
-	require.ErrorContains(t, err, "k was written as version 1, but only 1 of 3 members confirmed it before the node stopped")
+	require.ErrorContains(t, err, "k was written as version 1, but only 0 of 0 members confirmed it before the node stopped")
 	_, err = s.client.Livez(t.Context())
 	var unreachable *UnreachableError
 	require.ErrorAs(t, err, &unreachable)
@@ -318,7 +319,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 
 func TestShutdownClosesStalledRequests(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	conn, err := net.Dial("unix", s.socket)
 	require.NoError(t, err)
 	defer conn.Close()
@@ -335,7 +336,7 @@ func TestShutdownClosesStalledRequests(t *testing.T) {
 
 func TestStopRouteCallsConfigStop(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	require.NoError(t, s.client.Stop(t.Context()))
 	<-s.stops
 	require.Equal(t, http.StatusAccepted, s.raw("POST", "/v1/stop", "").status)
@@ -369,7 +370,7 @@ func TestClientExplainsBadAddressOrServer(t *testing.T) {
 
 func TestEchoedInputIsCutBetweenRunes(t *testing.T) {
 	t.Parallel()
-	server := serve(t, newFakeNode())
+	server := serve(t, idleNode)
 	echo := func(input string) string {
 		return server.raw("GET", "/v1/state?cursor="+url.QueryEscape(input), "").problem(t).Errors[0].Value
 	}
@@ -390,7 +391,7 @@ func TestErrorMessageListsAllFaults(t *testing.T) {
 
 func TestErrorTitleIsMadeFromTheCode(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	require.Equal(t, "Validation", s.raw("DELETE", "/v1/state", "").problem(t).Title)
 	require.Equal(t, "Method not allowed", s.raw("PUT", "/v1/digest", "").problem(t).Title)
 }

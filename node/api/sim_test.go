@@ -13,7 +13,7 @@ import (
 
 func TestSimulationOverTheAPIMatchesALocalRun(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	for _, model := range experiment.Models() {
 		cfg := experiment.DefaultConfig(model)
 		cfg.Nodes, cfg.Fanout, cfg.Loss, cfg.Failed, cfg.Seeds, cfg.Seed = 6, 2, 0.1, 0.2, 1, 0
@@ -33,7 +33,7 @@ func TestSimulationOverTheAPIMatchesALocalRun(t *testing.T) {
 
 func TestSimulationOverALimitIsRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, idleNode)
 	for query, want := range map[string]string{
 		"nodes=1":                  "must be 2 to 1000000",
 		"loss=NaN":                 "query.loss",

@@ -32,7 +32,7 @@ func Start(n *node.Node) (stop func() error, err error) {
 		return nil, err
 	}
 	closeNode := func() { go n.Close() } // the application gets the result from its own call of Close
-	server, err := New(Of(n), Config{Listen: "unix:" + paths.Socket, Stop: closeNode, Logger: slog.New(slog.DiscardHandler)})
+	server, err := New(n, Config{Listen: "unix:" + paths.Socket, Stop: closeNode, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

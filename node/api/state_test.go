@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -18,15 +20,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	. "github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/api/internal/whitebox"
 )
 
 func TestSetValueIsReadBack(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
+	id, before := s.node.Info().ID.String(), time.Now().Truncate(time.Millisecond)
 	w, err := s.client.Set(t.Context(), "app/color", []byte("teal"), WriteOptions{TTL: time.Hour})
 	require.NoError(t, err)
 	require.Equal(t, Uint64(1), w.Version)
-	require.Equal(t, 2, w.PeersSent)
+	require.Zero(t, w.PeersSent)
 	require.Nil(t, w.Wait)
 
 	v, err := s.client.Get(t.Context(), "app/color", "")
@@ -35,15 +39,16 @@ func TestSetValueIsReadBack(t *testing.T) {
 	require.Equal(t, "teal", string(v.Value))
 	require.Equal(t, "teal", *v.Text)
 	require.Equal(t, "text/plain", v.ContentType)
-	require.Equal(t, testPeer(1).String(), v.Owner)
-	require.Equal(t, v.Written.Add(time.Hour), v.Expires.Time)
+	require.Equal(t, id, v.Owner)
+	require.WithinRange(t, v.Expires.Add(-time.Hour), before, time.Now())
+	require.Equal(t, strconv.Quote(v.ETag), s.raw("GET", "/v1/state/app/color", "").header.Get("ETag"))
 
-	for _, owner := range []string{testPeer(1).String(), "n1", testPeer(1).String()[44:]} {
+	for _, owner := range []string{id, "n1", id[44:]} {
 		own, err := s.client.Get(t.Context(), "app/color", owner)
 		require.NoError(t, err, owner)
 		require.Equal(t, v, own)
 	}
-	_, err = s.client.Get(t.Context(), "app/color", "n2")
+	_, err = s.client.Get(t.Context(), "app/color", testPeer(2).String())
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
 
 	d, err := s.client.Delete(t.Context(), "app/color", WriteOptions{})
@@ -58,7 +63,7 @@ func TestSetValueIsReadBack(t *testing.T) {
 
 func TestTopicsHaveSeparateKeys(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	extra := s.client.WithTopic("extra")
 	_, err := extra.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
@@ -75,24 +80,21 @@ func TestTopicsHaveSeparateKeys(t *testing.T) {
 
 func TestValueOnTheWireHasStringsForLargeNumbers(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	n.main().fromPeer(replica.Value{
+	big := replica.Value{
 		Key: "big", Owner: testPeer(2), Clock: math.MaxUint64, Version: 1<<53 + 1, Value: []byte{0xff, 0}, Root: [32]byte{0xab},
-	})
-	s := serve(t, n)
-	a := s.raw("GET", "/v1/state/big", "")
-	require.Equal(t, http.StatusOK, a.status)
-	require.Regexp(t, `^"18446744073709551615-[0-9a-f]{16}"$`, a.header.Get("ETag"))
+	}
+	v, text := onWire[Value](t, "GET /v1/state/{key...}", changeOf(replica.Event{New: big}).Value)
+	require.Regexp(t, `^18446744073709551615-[0-9a-f]{16}$`, v.ETag)
 	require.Equal(t, map[string]any{
 		"key": "big", "owner": testPeer(2).String(), "version": "18446744073709551615", "owner_version": "9007199254740993",
 		"value": "/wA=", "encoding": "base64", "size": jsonNumber("2"), "content_type": "", "written": nil, "expires": nil,
-		"digest": "ab" + strings.Repeat("00", 31), "deleted": false, "etag": strings.Trim(a.header.Get("ETag"), `"`),
-	}, object(t, a.body))
+		"digest": "ab" + strings.Repeat("00", 31), "deleted": false, "etag": v.ETag,
+	}, object(t, text))
 }
 
 func TestKeysWithSpecialCharactersCanBeWritten(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	keys := []string{
 		"a", "app/color", "a//b", "/a", "a/", ".", "..", "../x", "a/./b", "a/../b", "//", "a b", "a?b=c#d", "a%2Fb", "~/own",
 		"ключ/鍵", "a+b&c", "\x00\x01", "%", strings.Repeat("k", wire.MaxKey), "a;b", "{key}", `a\b`,
@@ -113,7 +115,7 @@ func TestKeysWithSpecialCharactersCanBeWritten(t *testing.T) {
 
 func TestInvalidKeyIsRejected(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	_, err := s.client.Set(t.Context(), "", nil, WriteOptions{})
 	require.Error(t, err)
 	long := strings.Repeat("k", wire.MaxKey+1)
@@ -126,7 +128,7 @@ func TestInvalidKeyIsRejected(t *testing.T) {
 
 func TestRequestBodyIsStoredUnchanged(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for name, c := range map[string]struct{ body, sent, kept string }{
 		"text without a type":   {"teal", "", "text/plain"},
 		"bytes without a type":  {"\xff\x00", "", "application/octet-stream"},
@@ -153,7 +155,7 @@ func TestRequestBodyIsStoredUnchanged(t *testing.T) {
 
 func TestValuesUpToTheSizeLimitAreAccepted(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for _, size := range []int{1, 1 << 10, wire.MaxValue - 1, wire.MaxValue} {
 		value := []byte(strings.Repeat("é", size))[:size]
 		_, err := s.client.Set(t.Context(), "k", value, WriteOptions{})
@@ -178,7 +180,7 @@ func TestValuesUpToTheSizeLimitAreAccepted(t *testing.T) {
 
 func TestConditionalWrites(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	at := func(v uint64) WriteOptions { return WriteOptions{IfVersion: &v} }
 	_, err := s.client.Set(t.Context(), "k", []byte("1"), at(3))
 	require.Equal(t, node.CodeVersionConflict, codeOf(t, err))
@@ -214,7 +216,7 @@ func TestConditionalWrites(t *testing.T) {
 
 func TestAConditionThatCannotBeCheckedIsRefused(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	require.Equal(t, http.StatusOK, s.raw("PUT", "/v1/state/app/k", "kept").status)
 	for _, c := range [][4]string{
 		{"DELETE", "/v1/state/app/k", "If-Match", ""},
@@ -231,52 +233,55 @@ func TestAConditionThatCannotBeCheckedIsRefused(t *testing.T) {
 
 func TestWriteWaitsForMembers(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	topic := s.node.main()
-	topic.setSeen(2)
-	w, err := s.client.Set(t.Context(), "k", nil, WriteOptions{Wait: "2"})
-	require.NoError(t, err)
-	require.Equal(t, 2, w.Wait.Seen)
-	require.Equal(t, 3, w.Wait.Of)
+	s := serve(t, labNode(t, "n1"))
+	other := serve(t, joinedNode(t, s.node, "n2"))
+	for _, wait := range []string{"1", "all"} {
+		w, err := s.client.Set(t.Context(), "k", []byte(wait), WriteOptions{Wait: wait, WaitTimeout: patience})
+		require.NoError(t, err)
+		require.Equal(t, [2]int{1, 1}, [2]int{w.Wait.Seen, w.Wait.Of})
+		require.Equal(t, wait, other.raw("GET", "/v1/state/k?raw=true", "").body)
+	}
+}
 
-	done := make(chan error, 1)
-	go func() {
-		_, err := s.client.Set(t.Context(), "k", nil, WriteOptions{Wait: "all", WaitTimeout: time.Minute})
-		done <- err
-	}()
-	<-topic.waiting
-	topic.setSeen(3)
-	require.NoError(t, <-done)
-
-	topic.setSeen(1)
-	_, err = s.client.Set(t.Context(), "k", []byte("late"), WriteOptions{Wait: "all", WaitTimeout: time.Millisecond})
+func TestWriteThatTooFewMembersConfirmStands(t *testing.T) {
+	t.Parallel()
+	s := serve(t, labNode(t, "n1"))
+	_, err := s.client.Set(t.Context(), "k", []byte("late"), WriteOptions{Wait: "9", WaitTimeout: time.Millisecond})
 	var e *Error
 	require.ErrorAs(t, err, &e)
 	require.Equal(t, node.CodeNotSeen, e.Code)
 	require.Equal(t, http.StatusGatewayTimeout, e.Status)
-	require.Contains(t, e.Detail, "only 1 of 3 members confirmed it")
+	require.Contains(t, e.Detail, "the wait asked for 9, which is more than there are")
 	v, err := s.client.Get(t.Context(), "k", "")
 	require.NoError(t, err)
-	require.Equal(t, "late", *v.Text, "the write stands")
+	require.Equal(t, "late", *v.Text)
 	require.Equal(t, v.Version, *e.Version)
 
-	topic.setSeen(3)
-	_, err = s.client.Set(t.Context(), "k", nil, WriteOptions{Wait: "9", WaitTimeout: time.Millisecond})
-	require.ErrorContains(t, err, "the wait asked for 9, which is more than there are")
+	err = whitebox.ServerOf(s.server).AwaitAll(t.Context(), func(context.Context, int) (int, int, error) { return 1, 3, context.DeadlineExceeded })
+	require.Equal(t, node.CodeNotSeen, codeOf(t, err))
+	require.ErrorContains(t, err, "only 1 of 3 members confirmed it")
 }
 
 func TestWaitEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
+	events := read(t, s.client.WatchState(patiently(t), WatchOptions{}))
+	events.one()
 	ctx, cancel := context.WithCancel(t.Context())
-	go func() { <-s.node.main().waiting; cancel() }()
-	_, err := s.client.Set(ctx, "k", nil, WriteOptions{Wait: "all", WaitTimeout: time.Minute})
-	require.ErrorIs(t, err, context.Canceled)
+	defer cancel()
+	waited := make(chan error, 1)
+	go func() {
+		_, err := s.client.Set(ctx, "k", nil, WriteOptions{Wait: "1", WaitTimeout: 2 * patience})
+		waited <- err
+	}()
+	require.Equal(t, "put k=", short(events.one()))
+	cancel()
+	require.ErrorIs(t, <-waited, context.Canceled)
 }
 
 func TestValidationErrorNamesTheInvalidParameter(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for request, location := range map[string]string{
 		"PUT /v1/state/k?wait=some":        "query.wait",
 		"PUT /v1/state/k?wait=0":           "query.wait",
@@ -320,7 +325,7 @@ func TestValidationErrorNamesTheInvalidParameter(t *testing.T) {
 
 func TestListPagesInOrder(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	var want []string
 	for i := range 25 {
 		key := fmt.Sprintf("app/%02d", i)
@@ -358,7 +363,7 @@ func TestListPagesInOrder(t *testing.T) {
 	require.True(t, all[9].Deleted)
 	require.Nil(t, all[9].Value)
 	require.Nil(t, all[9].Text)
-	none, err := s.client.List(t.Context(), ListOptions{Owner: "n2"})
+	none, err := s.client.List(t.Context(), ListOptions{Owner: testPeer(2).String()})
 	require.NoError(t, err)
 	require.Empty(t, none)
 	require.JSONEq(t, `{"items":[],"next_cursor":null}`, s.raw("GET", "/v1/state?prefix=none", "").body)
@@ -366,7 +371,7 @@ func TestListPagesInOrder(t *testing.T) {
 
 func TestPageOfLargeValuesEndsEarly(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for i := range 40 {
 		_, err := s.client.Set(t.Context(), fmt.Sprintf("%02d", i), make([]byte, wire.MaxValue), WriteOptions{})
 		require.NoError(t, err)
@@ -380,7 +385,7 @@ func TestPageOfLargeValuesEndsEarly(t *testing.T) {
 
 func TestDigestRouteReportsWhichMembersAgree(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	_, err := s.client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
 	d, err := s.client.Digest(t.Context())
@@ -389,16 +394,22 @@ func TestDigestRouteReportsWhichMembersAgree(t *testing.T) {
 	require.Equal(t, 1, d.Keys)
 	require.Len(t, d.Digest, 64)
 
-	topic := s.node.main()
-	same := topic.digest()
-	topic.answers = []replica.Agreement{
+	joinedNode(t, s.node, "n2")
+	var all Agreements
+	await(t, "n2 has the same state", func() bool {
+		all, err = s.client.Ask(t.Context())
+		return err == nil && all.Agree == 2
+	})
+	require.Equal(t, 2, all.Of)
+	require.Equal(t, "n2", all.Members[0].Name)
+
+	own := replica.Digest{Topic: "main", Fingerprint: [32]byte{1}}
+	all, _ = onWire[Agreements](t, "GET /v1/digest", whitebox.AgreementsOf(own, []replica.Agreement{
 		{Peer: testPeer(3), Digest: replica.Digest{Topic: "main"}, Behind: 1},
-		{Peer: testPeer(2), Digest: same},
+		{Peer: testPeer(2), Digest: own},
 		{Peer: testPeer(4), Err: context.DeadlineExceeded},
-	}
-	all, err := s.client.Ask(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, d, all.Digest)
+	}, map[peer.ID]string{testPeer(2): "n2", testPeer(3): "twin", testPeer(4): "twin"}))
+	require.Equal(t, "01"+strings.Repeat("00", 31), all.Digest.Digest)
 	require.Equal(t, 2, all.Agree, "this node and n2")
 	require.Equal(t, 4, all.Of)
 	byName := map[string]Agreement{}

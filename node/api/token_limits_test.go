@@ -27,7 +27,7 @@ func createOn(t *testing.T, s *Server, spec string) string {
 
 func TestNamedLimitsCloseAllOtherRoutes(t *testing.T) {
 	t.Parallel()
-	s, err := New(newFakeNode(), tokenConfig(t))
+	s, err := New(labNode(t, "n1"), tokenConfig(t))
 	require.NoError(t, err)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -55,7 +55,7 @@ func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
 	t.Parallel()
 	n, owner := onlyVoter(t)
 	ctx, cfg := t.Context(), tokenConfig(t)
-	s, err := New(Of(n), cfg)
+	s, err := New(n, cfg)
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"app","scope":"write","limits":{"locks":["mine"]}}`)
 	call := func(format string, args ...any) answer {
@@ -84,7 +84,7 @@ func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, still.Held, "the token has ended the session of another application")
 
-	s, err = New(Of(n), cfg) // as after a restart
+	s, err = New(n, cfg) // as after a restart
 	require.NoError(t, err)
 	require.Equal(t, session, object(t, call("POST /v1/sessions/%s/renew", session).body)["id"])
 	require.Contains(t, call("DELETE /v1/locks/mine?session=%s", session).body, `"held":false`)
@@ -95,7 +95,7 @@ func TestLockTokenReachesOnlyItsLocksAndSessions(t *testing.T) {
 func TestServiceTokenReachesOnlyItsServices(t *testing.T) {
 	t.Parallel()
 	n, _, _ := realNode(t)
-	s, err := New(Of(n), tokenConfig(t))
+	s, err := New(n, tokenConfig(t))
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"app","scope":"write","prefix":"app/","limits":{"services":["web"]}}`)
 	const instances = " /v1/node/services/"
@@ -134,11 +134,11 @@ func TestTokenExpires(t *testing.T) {
 	t.Parallel()
 	cfg := tokenConfig(t)
 	synctest.Test(t, func(t *testing.T) {
-		s, err := New(newFakeNode(), cfg)
+		s, err := New(idleNode, cfg)
 		require.NoError(t, err)
-		const spec = `{"name":"temp","scope":"read","expires_seconds":3600}`
+		const spec = `{"name":"temp","scope":"admin","expires_seconds":3600}`
 		secret := createOn(t, s, spec)
-		s, err = New(newFakeNode(), cfg) // as after a restart
+		s, err = New(idleNode, cfg) // as after a restart
 		require.NoError(t, err)
 
 		time.Sleep(59 * time.Minute)
@@ -176,7 +176,7 @@ func TestExpiryEndsStreams(t *testing.T) {
 
 func TestTokenCreatesNoneThatOutlivesIt(t *testing.T) {
 	t.Parallel()
-	s, err := New(newFakeNode(), tokenConfig(t))
+	s, err := New(idleNode, tokenConfig(t))
 	require.NoError(t, err)
 	secret := createOn(t, s, `{"name":"temp","scope":"admin","expires_seconds":86400}`)
 	create := func(expiry string) answer {
@@ -191,7 +191,7 @@ func TestDiagnosticsShowSettingsOnlyToAnAdmin(t *testing.T) {
 	t.Parallel()
 	cfg := tokenConfig(t)
 	cfg.Process.Describe = func() (map[string]string, []LogRecord) { return map[string]string{"node.name": "a"}, []LogRecord{} }
-	s, err := New(newFakeNode(), cfg)
+	s, err := New(labNode(t, "n1"), cfg)
 	require.NoError(t, err)
 	for scope, settings := range map[string]int{"read": 0, "write": 0, "admin": 1} {
 		secret := createOn(t, s, fmt.Sprintf(`{"name":"as-%s","scope":%[1]q}`, scope))

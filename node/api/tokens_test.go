@@ -49,7 +49,7 @@ func tokenFile(t testing.TB) string {
 // run runs a server until the test ends.
 func run(t *testing.T, cfg Config) *Server {
 	t.Helper()
-	s, err := New(newFakeNode(), cfg)
+	s, err := New(labNode(t, "n1"), cfg)
 	require.NoError(t, err)
 	require.NoError(t, s.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
@@ -157,13 +157,13 @@ func TestInvalidTokenFileErrorNamesTheLine(t *testing.T) {
 	} {
 		cfg := config(t, "tcp://127.0.0.1:0")
 		cfg.TokenFile = write(t, "tokens", text)
-		_, err := New(newFakeNode(), cfg)
+		_, err := New(idleNode, cfg)
 		require.ErrorContains(t, err, reason, text)
 		require.NotContains(t, err.Error(), "secret")
 	}
 	cfg := config(t, "tcp://127.0.0.1:0")
 	cfg.TokenFile = filepath.Join(t.TempDir(), "none")
-	_, err := New(newFakeNode(), cfg)
+	_, err := New(idleNode, cfg)
 	require.ErrorIs(t, err, os.ErrNotExist)
 	require.Equal(t, node.ExitUsage, node.ExitCode(err))
 }
@@ -210,7 +210,7 @@ func TestOtherMachinesAreServedOverTLS(t *testing.T) {
 	require.Equal(t, node.CodeUnknownHost, codeOf(t, err))
 
 	cfg.KeyFile = cfg.CertFile
-	_, err = New(newFakeNode(), cfg)
+	_, err = New(idleNode, cfg)
 	require.ErrorContains(t, err, "cannot load the certificate")
 	require.Equal(t, node.ExitUsage, node.ExitCode(err))
 }
@@ -275,7 +275,7 @@ func TestProbeListenerNeedsNoTokenAndServesOnlyProbes(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, status)
 
 	cfg.Probes = probeAddrOf(s).String()
-	second, err := New(newFakeNode(), cfg)
+	second, err := New(idleNode, cfg)
 	require.NoError(t, err)
 	require.EqualError(t, second.Listen(), "metrics.listen "+cfg.Probes+": address already in use")
 }

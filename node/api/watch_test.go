@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
@@ -68,27 +70,34 @@ func set(t *testing.T, c *Client, key, value string) {
 	require.NoError(t, err)
 }
 
+// lastID returns the ID of the newest event of the topic main.
+func lastID(t *testing.T, s *served) uint64 {
+	t.Helper()
+	topic, err := s.node.Topic("main")
+	require.NoError(t, err)
+	return firstItems(t, 1, topic.Changes(t.Context(), ""))[0].Seq
+}
+
 func TestWatchReportsOnlyNewChangesByDefault(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "old", "1")
-	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
+	events := read(t, s.client.WatchState(patiently(t), WatchOptions{}))
 	synced := events.one()
 	require.Equal(t, EventSynced, synced.Kind)
-	require.Equal(t, Uint64(1), synced.ID)
+	require.Equal(t, Uint64(lastID(t, s)), synced.ID)
 
 	set(t, s.client, "k", "1")
 	e := events.one()
 	require.Equal(t, "put k=1", short(e))
-	require.Equal(t, Uint64(2), e.ID)
+	require.Equal(t, synced.ID+1, e.ID)
 	require.Nil(t, e.Old)
 	require.False(t, e.Remote)
 
-	s.node.main().fromPeer(replica.Value{Key: "k", Owner: testPeer(2), Clock: 9, Value: []byte("theirs")})
-	lost := events.one()
-	require.Equal(t, "lost k=1 to theirs", short(lost))
-	require.True(t, lost.Remote)
-	require.Equal(t, "put k=theirs", short(events.one()))
+	set(t, serve(t, joinedNode(t, s.node, "n2")).client, "theirs", "2")
+	e = events.one()
+	require.Equal(t, "put theirs=2", short(e))
+	require.True(t, e.Remote)
 	_, err := s.client.Delete(t.Context(), "old", WriteOptions{})
 	require.NoError(t, err)
 	deleted := events.one()
@@ -99,7 +108,7 @@ func TestWatchReportsOnlyNewChangesByDefault(t *testing.T) {
 
 func TestWatchWithInitialBeginsWithASnapshot(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for _, key := range []string{"app/a", "app/b", "else"} {
 		set(t, s.client, key, "1")
 	}
@@ -114,12 +123,12 @@ func TestWatchWithInitialBeginsWithASnapshot(t *testing.T) {
 
 func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "a", "1")
 	first := read(t, s.client.WatchState(t.Context(), WatchOptions{Initial: true}))
 	require.Equal(t, "put a=1", short(first.one()))
 	last := uint64(first.one().ID)
-	require.Equal(t, uint64(1), last)
+	require.Equal(t, lastID(t, s), last)
 	set(t, s.client, "b", "1")
 	set(t, s.client, "c", "1")
 
@@ -127,7 +136,7 @@ func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
 	for i, want := range []string{EventSynced, "put b=1", "put c=1"} {
 		e := events.one()
 		require.Equal(t, want, short(e))
-		require.Equal(t, Uint64(i+1), e.ID)
+		require.Equal(t, Uint64(last)+Uint64(i), e.ID)
 	}
 	set(t, s.client, "d", "1")
 	require.Equal(t, "put d=1", short(events.one()))
@@ -135,13 +144,15 @@ func TestResumedWatchContinuesAfterItsLastEvent(t *testing.T) {
 
 func TestWatchResumedTooLateGetsGapAndSnapshot(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	var last uint64
-	for i := range fakeMemory + 1 {
-		set(t, s.client, fmt.Sprint(i), "1")
+	s := serve(t, labNode(t, "n1"))
+	last := lastID(t, s)
+	for range 20 { // a node keeps 1 MiB of events
+		set(t, s.client, "a", strings.Repeat("x", wire.MaxValue))
 	}
+	set(t, s.client, "a", "1")
+	set(t, s.client, "b", "1")
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{Since: &last}))
-	for _, want := range []string{"gap 1-4", "put 0=1", "put 1=1", "put 2=1", "put 3=1", EventSynced} {
+	for _, want := range []string{fmt.Sprintf("gap %d-%d", last+1, last+22), "put a=1", "put b=1", EventSynced} {
 		require.Equal(t, want, short(events.one()))
 	}
 	set(t, s.client, "d", "1")
@@ -150,46 +161,49 @@ func TestWatchResumedTooLateGetsGapAndSnapshot(t *testing.T) {
 
 func TestWatchResumedAfterNodeRestartGetsGap(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "a", "1")
-	last := uint64(1000)
+	now := lastID(t, s)
+	last := now + 1000
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{Since: &last}))
-	require.Equal(t, "gap 1-1", short(events.one()))
+	require.Equal(t, fmt.Sprint("gap 1-", now), short(events.one()))
 	require.Equal(t, "put a=1", short(events.one()))
-	require.Equal(t, Uint64(1), events.one().ID, "its own numbers count again")
+	require.Equal(t, Uint64(now), events.one().ID, "its own numbers count again")
 	set(t, s.client, "b", "1")
-	require.Equal(t, Uint64(2), events.one().ID)
+	require.Equal(t, Uint64(now+1), events.one().ID)
 }
 
 // This test reads the raw stream instead of using Client.
 func TestWatchResumesFromLastEventIDHeader(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "a", "1")
+	first := fmt.Sprint(lastID(t, s))
 	set(t, s.client, "a", "x<y")
-	lines := s.lines("/v1/watch/state", "Last-Event-ID", "1", "Accept", eventStream)
+	second := fmt.Sprint(lastID(t, s))
+	lines := s.lines("/v1/watch/state", "Last-Event-ID", first, "Accept", eventStream)
 	require.Equal(t, eventStream+"; charset=utf-8", lines.header.Get("Content-Type"))
-	require.Equal(t, []string{"id: 1", "event: synced", "data: {}", ""}, lines.take(4))
+	require.Equal(t, []string{"id: " + first, "event: synced", "data: {}", ""}, lines.take(4))
 	put := lines.take(4)
-	require.Equal(t, []string{"id: 2", "event: put"}, put[:2])
+	require.Equal(t, []string{"id: " + second, "event: put"}, put[:2])
 	require.Contains(t, put[2], `"text":"x<y"`)
 
-	lines = s.lines("/v1/watch/state", "Last-Event-ID", "99", "Accept", eventStream)
-	require.Equal(t, []string{"event: gap", `data: {"from":"1","to":"2"}`, ""}, lines.take(3))
+	lines = s.lines("/v1/watch/state", "Last-Event-ID", fmt.Sprint(lastID(t, s)+99), "Accept", eventStream)
+	require.Equal(t, []string{"event: gap", `data: {"from":"1","to":"` + second + `"}`, ""}, lines.take(3))
 	require.Equal(t, "event: put", lines.take(3)[0])
-	require.Equal(t, []string{"id: 2", "event: synced", "data: {}", ""}, lines.take(4))
+	require.Equal(t, []string{"id: " + second, "event: synced", "data: {}", ""}, lines.take(4))
 }
 
 func TestStreamAsNDJSON(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	set(t, s.client, "a", "1")
 	lines := s.lines("/v1/watch/state?initial=true", "Accept", ndjson)
 	require.Equal(t, ndjson, lines.header.Get("Content-Type"))
 	put := object(t, lines.take(1)[0])
 	require.Equal(t, "put", put["event"])
 	require.Equal(t, "a", put["data"].(map[string]any)["value"].(map[string]any)["key"])
-	require.JSONEq(t, `{"event":"synced","id":"1","data":{}}`, lines.take(1)[0])
+	require.JSONEq(t, fmt.Sprintf(`{"event":"synced","id":"%d","data":{}}`, lastID(t, s)), lines.take(1)[0])
 }
 
 // wireLines reads a raw stream line by line.
@@ -225,30 +239,32 @@ func (l *wireLines) take(n int) []string {
 
 func TestSlowReaderGetsGapAndFreshSnapshot(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
-	require.Equal(t, EventSynced, events.one().Kind)
-	topic := s.node.main()
+	began := events.one().ID
+	// Each event holds an old and a new value. The node queues 4 MiB of them, and the server may have taken another 4 MiB.
+	const writes, keys = 100, 4
 	large := strings.Repeat("x", wire.MaxValue)
-	written := 0
-	for ; topic.drops() == 0; written++ { // until the socket's buffers and the reader's queue are full
-		set(t, s.client, fmt.Sprintf("%04d", written), large)
+	for i := range writes {
+		set(t, s.client, fmt.Sprint(i%keys), large)
 	}
 	set(t, s.client, "last", "1")
-	seen := map[string]bool{}
+	seen := began
 	var e Event
 	for e = events.one(); e.Kind == EventPut; e = events.one() {
-		seen[e.Value.Key] = true
+		seen++
+		require.Equal(t, seen, e.ID)
+		require.NotEqual(t, "last", e.Value.Key, "no event was dropped")
 	}
 	require.Equal(t, EventGap, e.Kind)
-	require.Equal(t, Uint64(len(seen)+1), e.Gap.From)
-	require.Equal(t, Uint64(written+1), e.Gap.To)
-	clear(seen)
+	require.Equal(t, seen+1, e.Gap.From)
+	require.Equal(t, began+writes+1, e.Gap.To)
+	var snapshot []string
 	for e = events.one(); e.Kind == EventPut; e = events.one() {
-		seen[e.Value.Key] = true
+		snapshot = append(snapshot, e.Value.Key)
 	}
 	require.Equal(t, EventSynced, e.Kind)
-	require.Len(t, seen, written+1, "all there is")
+	require.Equal(t, []string{"0", "1", "2", "3", "last"}, snapshot)
 	set(t, s.client, "after", "1")
 	require.Equal(t, "put after=1", short(events.one()))
 	text, err := s.client.Metrics(t.Context())
@@ -257,18 +273,28 @@ func TestSlowReaderGetsGapAndFreshSnapshot(t *testing.T) {
 	require.Contains(t, string(text), "p2pnode_api_streams 1\n")
 }
 
+// serveTransitions returns a server whose stream of member events has the given source.
+func serveTransitions(t *testing.T, source whitebox.Source[replica.Transition]) *served {
+	s := serve(t, idleNode)
+	replace(s.server, "/v1/events", func(hc huma.Context) { whitebox.ServerOf(s.server).RelayTransitions(hc, source) })
+	return s
+}
+
+func TestMemberEventsEndWhenTheNodeHasStopped(t *testing.T) {
+	t.Parallel()
+	s := serve(t, labNode(t, "n1"))
+	require.NoError(t, s.node.Close())
+	_, err, _ := read(t, s.client.WatchMembers(patiently(t))).next()
+	require.Equal(t, node.CodeStopped, codeOf(t, err))
+}
+
 func TestErrorOfTheNodeEndsTheStream(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	s := serve(t, n)
+	s := serveTransitions(t, sending(replica.ErrStopped, replica.Transition{
+		ID: testPeer(2), Name: "n2", From: "alive", To: "suspect", Phi: 8.2, Accusers: []peer.ID{testPeer(3)},
+		Timeout: 3200 * time.Millisecond, Reason: "no beat",
+	}))
 	events := read(t, s.client.WatchMembers(t.Context()))
-	go func() {
-		n.transitions <- replica.Transition{
-			ID: testPeer(2), Name: "n2", From: "alive", To: "suspect", Phi: 8.2, Accusers: []peer.ID{testPeer(3)},
-			Timeout: 3200 * time.Millisecond, Reason: "no beat",
-		}
-		close(n.transitions)
-	}()
 	require.Equal(t, Transition{
 		ID: testPeer(2).String(), Name: "n2", From: "alive", To: "suspect", Phi: 8.2, Accusers: []string{testPeer(3).String()},
 		Timeout: 3.2, Reason: "no beat",
@@ -282,17 +308,14 @@ func TestErrorOfTheNodeEndsTheStream(t *testing.T) {
 
 func TestSlowReaderOfMemberEventsGetsGap(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode()
-	s := serve(t, n)
-	lines := s.lines("/v1/events", "Accept", eventStream)
-	n.transitions <- replica.Transition{}
+	lines := serveTransitions(t, sending(nil, replica.Transition{})).lines("/v1/events", "Accept", eventStream)
 	require.Regexp(t, `^id: \d+\n\nid: \d+$`, strings.Join(lines.take(3), "\n"), "the starting point, and the ID of the gap")
 	require.Equal(t, []string{"event: gap", `data: {"from":"0","to":"0"}`, ""}, lines.take(3))
 }
 
 func TestWatchOfUnknownTopicOrJobReturnsAnError(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	for _, err := range s.client.WithTopic("none").WatchState(t.Context(), WatchOptions{}) {
 		require.Equal(t, node.CodeUnknownTopic, codeOf(t, err))
 	}
@@ -303,7 +326,7 @@ func TestWatchOfUnknownTopicOrJobReturnsAnError(t *testing.T) {
 
 func TestStreamEndsWhenClientCancels(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	n := 0
@@ -318,7 +341,7 @@ func TestStreamEndsWhenClientCancels(t *testing.T) {
 
 func TestHEADRequestForAStreamReturnsOnlyHeaders(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	a := s.raw("HEAD", "/v1/watch/state", "")
 	require.Equal(t, http.StatusOK, a.status)
 	require.Equal(t, eventStream+"; charset=utf-8", a.header.Get("Content-Type"))
@@ -327,7 +350,7 @@ func TestHEADRequestForAStreamReturnsOnlyHeaders(t *testing.T) {
 
 func TestStreamEndsWhenServerStops(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
+	s := serve(t, labNode(t, "n1"))
 	events := read(t, s.client.WatchState(t.Context(), WatchOptions{}))
 	require.Equal(t, EventSynced, events.one().Kind)
 	s.cancel()
@@ -365,15 +388,14 @@ func (r *recorder) Flush() {
 	r.times = append(r.times, time.Now())
 }
 
-// inMemory serves a GET of path without a listener, until ctx is done.
-func inMemory(t *testing.T, ctx context.Context, n Node, path string) (*recorder, <-chan struct{}) {
+// inMemory answers a request with stream, without a listener, until ctx is done.
+func inMemory(t *testing.T, ctx context.Context, stream func(whitebox.Server, huma.Context)) (*recorder, <-chan struct{}) {
 	t.Helper()
-	server, err := New(n, config(t, "unix:none"))
-	require.NoError(t, err)
-	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil)
+	inside := internals(t, idleNode)
+	req := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/stream", nil)
 	rec := &recorder{ResponseRecorder: httptest.NewRecorder()}
 	done := make(chan struct{})
-	go func() { defer close(done); handlerOf(server).ServeHTTP(rec, req) }()
+	go func() { defer close(done); stream(inside, humago.NewContext(&huma.Operation{}, req, rec)) }()
 	return rec, done
 }
 
@@ -381,12 +403,13 @@ func TestQuietStreamPingsEvery15Seconds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		n := newFakeNode()
-		rec, done := inMemory(t, ctx, n, "/v1/watch/state")
-		synctest.Sleep(10 * time.Second)
-		_, err := n.main().Set(ctx, "k", []byte("v"), replica.WriteOptions{})
-		require.NoError(t, err)
-		synctest.Sleep(14 * time.Second)
+		rec, done := inMemory(t, ctx, func(s whitebox.Server, hc huma.Context) {
+			s.RelayState(hc, func(ctx context.Context) iter.Seq2[replica.Event, error] {
+				time.Sleep(10 * time.Second)
+				return sending(nil, replica.Event{Seq: 1, Kind: replica.Synced})(ctx)
+			})
+		})
+		synctest.Sleep(24 * time.Second)
 		require.NotContains(t, rec.text(), "event: ping", "an event is as good as a ping")
 		time.Sleep(20 * time.Second)
 		cancel()
@@ -398,18 +421,22 @@ func TestQuietStreamPingsEvery15Seconds(t *testing.T) {
 
 func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := newFakeNode()
-		jobs := n.jobs["main"]
-		id, err := jobs.Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10_000}, Target: nonce.Target{1}})
-		require.NoError(t, err)
-		rec, done := inMemory(t, t.Context(), n, "/v1/jobs/"+id.String()+"/events")
-		start := time.Now()
-		for range 100 { // 100 changes in 10 s
-			time.Sleep(100 * time.Millisecond)
-			jobs.change(id, func(p *nonce.Progress) { p.Done, p.NetworkRate = p.Done+50, 500 })
+	progress := func(context.Context) iter.Seq2[nonce.Progress, error] {
+		return func(yield func(nonce.Progress, error) bool) {
+			p := nonce.Progress{State: nonce.Running, Total: 10_000, NetworkRate: 500}
+			for range 100 { // 100 changes in 10 s
+				if p.Done += 50; !yield(p, nil) {
+					return
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			p.State, p.Done = nonce.Exhausted, p.Total
+			yield(p, nil)
 		}
-		jobs.change(id, func(p *nonce.Progress) { p.State = nonce.Exhausted; p.Done = p.Total })
+	}
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		rec, done := inMemory(t, t.Context(), func(s whitebox.Server, hc huma.Context) { s.RelayJob(hc, progress) })
 		<-done
 		require.Less(t, time.Since(start), 11*time.Second)
 		for i := 3; i < len(rec.times)-1; i++ {
@@ -436,50 +463,27 @@ func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
 func TestWatchWaitsForJobJustSubmittedOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newFakeNode()
-		jobs := n.jobs["main"]
-		rec, done := inMemory(t, t.Context(), n, "/v1/jobs/new/events")
-		time.Sleep(time.Second)
-		id, err := jobs.Submit(t.Context(), nonce.Job{Name: "new", Kind: "sha256d", Range: nonce.Range{End: 10_000}, Target: nonce.Target{1}})
-		require.NoError(t, err)
-		jobs.change(id, func(p *nonce.Progress) { p.State = nonce.Exhausted })
-		<-done
-		require.Contains(t, rec.text(), id.String())
-
-		began := time.Now()
-		rec, done = inMemory(t, t.Context(), n, "/v1/jobs/none/events")
-		<-done
-		require.Contains(t, rec.text(), node.CodeUnknownJob)
-		require.Less(t, time.Since(began), 3*time.Second)
+		arrivingIn := func(delay time.Duration) error {
+			arrival := time.Now().Add(delay)
+			return whitebox.AwaitJob(t.Context(), func() error {
+				if time.Now().Before(arrival) {
+					return &Error{Code: node.CodeUnknownJob}
+				}
+				return nil
+			})
+		}
+		require.NoError(t, arrivingIn(time.Second))
+		require.Equal(t, node.CodeUnknownJob, codeOf(t, arrivingIn(3*time.Second)))
 	})
 }
-
-// failingJobs reports three steps of a job at once, and then fails.
-type failingJobs struct{ *fakeJobs }
-
-func (j failingJobs) Watch(ctx context.Context, id nonce.JobID) iter.Seq2[nonce.Progress, error] {
-	return func(yield func(nonce.Progress, error) bool) {
-		p, _ := j.Job(ctx, id)
-		for p.Done = 1; p.Done <= 3; p.Done++ {
-			if !yield(p, nil) {
-				return
-			}
-		}
-		yield(nonce.Progress{}, errors.New("failure"))
-	}
-}
-
-type nodeWithFailingJobs struct{ *fakeNode }
-
-func (n nodeWithFailingJobs) Work(string) (Jobs, error) { return failingJobs{n.jobs["main"]}, nil }
 
 func TestJobWatchSendsTheNewestProgressBeforeAnError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := nodeWithFailingJobs{newFakeNode()}
-		id, err := n.jobs["main"].Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
-		require.NoError(t, err)
-		rec, done := inMemory(t, t.Context(), n, "/v1/jobs/"+id.String()+"/events")
+		step := func(done uint64) nonce.Progress { return nonce.Progress{State: nonce.Running, Done: done, Total: 10} }
+		rec, done := inMemory(t, t.Context(), func(s whitebox.Server, hc huma.Context) {
+			s.RelayJob(hc, sending(errors.New("failure"), step(1), step(2), step(3)))
+		})
 		<-done
 		var got []string
 		for e, err := range apiclient.ReadEvents(strings.NewReader(rec.text())) {

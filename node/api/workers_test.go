@@ -16,15 +16,8 @@ func ownerText(id nonce.ID) string { return replica.PeerOf(gossipstate.ID(id)).S
 
 func TestWaitingJobNamesTheSubmitterToTrust(t *testing.T) {
 	t.Parallel()
-	s := serve(t, newFakeNode())
-	jobs := s.node.jobs["main"]
-	id, err := jobs.Submit(t.Context(), nonce.Job{Kind: "sha256d", Range: nonce.Range{End: 10}})
-	require.NoError(t, err)
 	waitingFor := func(cause nonce.Cause) Job {
-		jobs.change(id, func(p *nonce.Progress) { p.Waiting = nonce.Waiting{Cause: cause, Workers: []nonce.ID{{2}}} })
-		j, err := s.client.Job(t.Context(), id.String())
-		require.NoError(t, err)
-		return j
+		return jobOf(t, nonce.Progress{Submitter: nonce.ID{1}, Waiting: nonce.Waiting{Cause: cause, Workers: []nonce.ID{{2}}}})
 	}
 	require.Nil(t, waitingFor("").Waiting)
 	for _, cause := range []nonce.Cause{nonce.Untrusted, nonce.Absent} {

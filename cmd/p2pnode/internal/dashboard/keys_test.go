@@ -4,71 +4,70 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"net/url"
 	"path/filepath"
 	"slices"
-	"strings"
+	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/test"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/testkit/sockettest"
 )
 
-// sortedTopic is a topic in which every owner has every key. It counts the entries that it returns.
-type sortedTopic struct {
-	api.Topic
-	keys   []string
-	owners []peer.ID
-	read   atomic.Int64
-}
-
-func (s *sortedTopic) List(_ context.Context, o replica.ListOptions) (values []replica.Value, _ error) {
-	i, _ := slices.BinarySearch(s.keys, max(o.Prefix, o.After))
-	for ; i < len(s.keys) && strings.HasPrefix(s.keys[i], o.Prefix) && len(values) < o.Limit; i++ {
-		for _, owner := range s.owners {
-			if len(values) < o.Limit && (s.keys[i] != o.After || owner > o.AfterOwner) {
-				values = append(values, replica.Value{Key: s.keys[i], Owner: owner})
-			}
-		}
+// nodeWithKeys runs a node in memory that has written the keys.
+func nodeWithKeys(t *testing.T, keys []string) *node.Node {
+	cfg := node.DefaultConfig(node.ProfileLocal)
+	cfg.Work.Enabled = false
+	n, err := node.Start(t.Context(), cfg, node.Options{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Close()) })
+	topic, err := n.Topic("")
+	require.NoError(t, err)
+	var mutations []gossipstate.Mutation
+	for _, key := range keys {
+		mutations = append(mutations, gossipstate.Mutation{Key: key})
 	}
-	s.read.Add(int64(len(values)))
-	return values, nil
+	_, err = topic.Write(t.Context(), mutations...)
+	require.NoError(t, err)
+	return n
 }
 
-type oneTopicNode struct {
-	api.Node
-	topic api.Topic
-}
-
-func (oneTopicNode) Info() node.Info                   { return node.Info{} }
-func (oneTopicNode) Metrics() []node.Metric            { return nil }
-func (n oneTopicNode) Topic(string) (api.Topic, error) { return n.topic, nil }
-
-// serveKeys serves the keys through a real API server.
-func serveKeys(t *testing.T, owners int, keys []string) (*sortedTopic, *api.Client) {
-	topic := &sortedTopic{keys: slices.Sorted(slices.Values(keys))}
-	for range owners {
-		topic.owners = append(topic.owners, test.RandPeerIDFatal(t))
-	}
-	slices.Sort(topic.owners)
-	cfg := api.Config{Listen: "unix:" + filepath.Join(sockettest.Dir(t), "s"), Stop: func() {}, Logger: slog.New(slog.DiscardHandler)}
-	server, err := api.New(oneTopicNode{topic: topic}, cfg)
+// serveKeys serves the API of n through a proxy, which sums the numbers of entries that the lists ask for.
+func serveKeys(t *testing.T, n *node.Node) (requested *atomic.Int64, c *api.Client) {
+	socket := filepath.Join(sockettest.Dir(t), "s")
+	server, err := api.New(n, api.Config{Listen: "unix:" + socket, Stop: func() {}, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(t.Context()) }()
 	t.Cleanup(func() { require.NoError(t, <-done) })
-	client, err := api.NewClient(cfg.Listen)
+
+	requested = new(atomic.Int64)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			limit, _ := strconv.Atoi(r.In.URL.Query().Get("limit"))
+			requested.Add(int64(limit))
+			r.SetURL(&url.URL{Scheme: "http", Host: "localhost"})
+		},
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		}},
+	})
+	t.Cleanup(proxy.Close)
+	c, err = api.NewClient(proxy.URL)
 	require.NoError(t, err)
-	t.Cleanup(client.Close)
-	return topic, client
+	t.Cleanup(c.Close)
+	return requested, c
 }
 
 // allRows turns the pages as the browser does, and returns the key of each row.
@@ -94,19 +93,20 @@ func TestListSkipsTheKeysOfFolders(t *testing.T) {
 	var keys, folders []string
 	for f := range 125 {
 		folders = append(folders, fmt.Sprintf("f%03d/", f))
-		for k := range 800 {
+		for k := range 160 {
 			keys = append(keys, fmt.Sprintf("%s%03d", folders[f], k))
 		}
 	}
-	topic, c := serveKeys(t, 1, keys)
+	requested, c := serveKeys(t, nodeWithKeys(t, keys))
 	require.Equal(t, folders, allRows(t, c, "", true))
-	require.Less(t, topic.read.Load(), int64(2000), "entries read, of 100,000")
-	require.Equal(t, keys[len(keys)-800:], allRows(t, c, "f124/", true))
+	require.Positive(t, requested.Load())
+	require.Less(t, requested.Load(), int64(2000), "entries requested, of 20,000")
+	require.Equal(t, keys[len(keys)-160:], allRows(t, c, "f124/", true))
 }
 
 func TestListSeparatesKeysFromFolders(t *testing.T) {
 	keys := []string{"/x", "a", "a.b", "a/", "a//c", "a/b", "a/😀/d", "a0"}
-	_, c := serveKeys(t, 1, keys)
+	_, c := serveKeys(t, nodeWithKeys(t, keys))
 	require.Equal(t, keys, allRows(t, c, "", false))
 	require.Equal(t, []string{"/", "a", "a.b", "a/", "a0"}, allRows(t, c, "", true))
 	require.Equal(t, []string{"a", "a.b", "a/", "a0"}, allRows(t, c, "a", true))
@@ -114,8 +114,22 @@ func TestListSeparatesKeysFromFolders(t *testing.T) {
 }
 
 func TestListPagesBetweenOwnersOfOneKey(t *testing.T) {
-	_, c := serveKeys(t, 70, []string{"~/a", "~/b"})
-	require.Equal(t, append(slices.Repeat([]string{"~/a"}, 70), slices.Repeat([]string{"~/b"}, 70)...), allRows(t, c, "~/", true))
+	const owners = 3 // the first page ends after the first owner of a key
+	var keys, rows []string
+	for i := range 40 {
+		keys = append(keys, fmt.Sprintf("~/%02d", i))
+		rows = append(rows, slices.Repeat(keys[i:], owners)...)
+	}
+	first := nodeWithKeys(t, keys)
+	for range owners - 1 {
+		require.NoError(t, nodeWithKeys(t, keys).Join(t.Context(), first.Addrs()...))
+	}
+	_, c := serveKeys(t, first)
+	require.Eventually(t, func() bool {
+		all, err := c.List(t.Context(), api.ListOptions{Prefix: "~/"})
+		return err == nil && len(all) == len(rows)
+	}, time.Minute, 10*time.Millisecond)
+	require.Equal(t, rows, allRows(t, c, "~/", true))
 	_, err := listKeys(t.Context(), c, url.Values{"after": {"~/a"}, "after_owner": {"n1"}})
 	require.ErrorContains(t, err, "is not a peer ID")
 }
