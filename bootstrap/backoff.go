@@ -19,7 +19,7 @@ const needCheck = 2 * time.Second
 
 // backOff delays the redial of t, whose connection has been closed the given number of times, while there are enough neighbours.
 func (d *Dialer) backOff(ctx context.Context, t *target, closures int) {
-	end := time.Now().Add(exponential(d.cfg.MaxBackoff, closures-1, d.cfg.SpareBackoff))
+	end := time.Now().Add(d.spareDelay(closures))
 	d.delayDial(ctx, t, func() time.Duration {
 		left := time.Until(end)
 		if left <= 0 || !d.enough() {

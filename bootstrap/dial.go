@@ -14,6 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	madns "github.com/multiformats/go-multiaddr-dns"
+
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 // DialError explains why a peer could not be reached at any of its addresses.
@@ -51,20 +53,12 @@ func systemResolver() network.MultiaddrDNSResolver {
 	return swarm.ResolverFromMaDNS{Resolver: madns.DefaultResolver}
 }
 
-// ClearBackoff lets h dial p again at once. After a failed dial, libp2p refuses the same address for up to five minutes, which hides
-// a peer that has just come back. The caller must limit its own rate of attempts.
-func ClearBackoff(h host.Host, p peer.ID) {
-	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		s.Backoff().Clear(p)
-	}
-}
-
 func dial(ctx context.Context, h host.Host, names network.MultiaddrDNSResolver, info peer.AddrInfo) *DialError {
 	started := time.Now()
 	addrs := resolve(ctx, names, info)
 	var err error = errNoRecords
 	if dialable := addrs.dialable(); len(dialable) > 0 {
-		ClearBackoff(h, info.ID)
+		redial.ClearBackoff(h, info.ID)
 		err = h.Connect(ctx, peer.AddrInfo{ID: info.ID, Addrs: dialable})
 	}
 	if err == nil {

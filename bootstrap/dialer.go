@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 // Config lists the peers that a Dialer keeps connected, and sets its backoff.
@@ -105,10 +108,6 @@ func (c Config) Validate() error {
 }
 
 const (
-	// steady is how long a connection must last for the backoff to reset (guess). It prevents a tight dial loop against
-	// a peer that accepts and immediately closes connections, as a full one does.
-	steady = 10 * time.Second
-
 	// shortageBackoff bounds the delay after a failed attempt while neighbours are missing. A node thus joins within
 	// ten seconds after the first bootstrap peer comes up, including up to five for an attempt that is already in
 	// progress.
@@ -260,27 +259,22 @@ func (d *Dialer) Run(ctx context.Context) error {
 
 // keep keeps t connected until ctx is done.
 func (d *Dialer) keep(ctx context.Context, t *target) {
-	tries, ends := 0, 0
+	var schedule redial.Schedule
+	ends := 0
 	for {
-		lost := false
-		if d.connected(t) || d.attempt(ctx, t) {
-			since := time.Now()
+		lost := d.connected(t) || d.attempt(ctx, t)
+		if lost {
+			schedule.Connected(time.Now())
 			d.setConnected(t)
 			d.awaitLoss(ctx, t)
-			held := time.Since(since)
-			if held >= steady {
-				tries = 0
-			}
-			if held >= d.cfg.SpareBackoff {
+			if time.Since(schedule.Since) >= d.cfg.SpareBackoff {
 				ends = 0
 			}
-			lost = true
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		tries++
-		delay := d.retryDelay(tries, lost)
+		delay := d.retryDelay(&schedule, lost)
 		t.setRetry(time.Now().Add(delay))
 		d.awaitConnection(ctx, t, delay)
 		if lost {
@@ -295,27 +289,25 @@ func (d *Dialer) keep(ctx context.Context, t *target) {
 	}
 }
 
-// retryDelay returns the delay after tries failed attempts or lost connections: MinBackoff doubled tries times, and at
-// most MaxBackoff.
-func (d *Dialer) retryDelay(tries int, lost bool) time.Duration {
-	most := d.cfg.MaxBackoff
-	if !lost && !d.enough() {
-		most = min(most, shortageBackoff)
+// retryDelay records a lost connection or a failed attempt, and returns the delay before the next attempt.
+func (d *Dialer) retryDelay(schedule *redial.Schedule, lost bool) time.Duration {
+	backoff := redial.Backoff{First: 2 * d.cfg.MinBackoff, Most: d.cfg.MaxBackoff, Int64N: rand.Int64N}
+	if lost { // there is a delay even after a steady connection, because all nodes lose a restarting peer at once
+		return max(d.cfg.MinBackoff, cmp.Or(schedule.Lost(backoff, time.Now()), backoff.Delay(1)))
 	}
-	return max(d.cfg.MinBackoff, exponential(d.cfg.MinBackoff, tries, most))
+	if !d.enough() {
+		backoff.Most = min(backoff.Most, shortageBackoff)
+	}
+	return max(d.cfg.MinBackoff, schedule.Failed(backoff))
+}
+
+// spareDelay returns the nth delay in a row for a peer that the node does not need at present.
+func (d *Dialer) spareDelay(n int) time.Duration {
+	return redial.Backoff{First: d.cfg.MaxBackoff, Most: d.cfg.SpareBackoff, Int64N: rand.Int64N}.Delay(n)
 }
 
 // enough reports whether the node has enough neighbours: see Config.
 func (d *Dialer) enough() bool { return d.cfg.Enough != nil && d.cfg.Enough() }
-
-// exponential doubles first the given number of times, caps the result at most, and returns a random duration between
-// half of that and all of it, so that nodes do not reconnect in lockstep.
-func exponential(first time.Duration, times int, most time.Duration) time.Duration {
-	if shift := min(times, 16); first<<shift < most {
-		most = first << shift
-	}
-	return most/2 + rand.N(most/2+1)
-}
 
 func (d *Dialer) connected(t *target) bool {
 	return d.host.Network().Connectedness(t.peerID()) != network.NotConnected

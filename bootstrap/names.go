@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 // enoughMet is the number of peers after which a scan leaves the remaining addresses of a name to later scans (guess). It keeps the
@@ -117,7 +119,7 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 	if gated, ok := d.host.(GatedHost); ok {
 		gated.Introduce(e.ID)
 	}
-	ClearBackoff(d.host, e.ID)
+	redial.ClearBackoff(d.host, e.ID)
 	if err := d.host.Connect(ctx, e.AddrInfo); err != nil {
 		return err
 	}
@@ -142,7 +144,7 @@ func (d *Dialer) rescanAfter(t *target, scans int) <-chan time.Time {
 	if t.name == nil {
 		return nil
 	}
-	return time.After(exponential(d.cfg.MaxBackoff, scans, d.cfg.SpareBackoff))
+	return time.After(d.spareDelay(scans + 1))
 }
 
 // rescan connects to the peers at the new addresses of a name that is already connected.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 const (
@@ -24,10 +26,6 @@ const (
 	// The age accumulates over hops, so dead peers are gone from all views after this time. It is a guess that covers
 	// many rounds.
 	staleAfter = time.Hour
-
-	// steady is how long a connection must last for its peer to be redialled immediately when it ends (guess). It
-	// prevents a tight dial loop against a full or hostile peer that accepts connections and closes them.
-	steady = 10 * time.Second
 )
 
 // candidate is a peer that may become a neighbour.
@@ -43,7 +41,6 @@ type candidate struct {
 
 	mentioned  time.Time // last offered, connected or lost
 	heard      time.Time // when any node was last connected to it; zero if unknown
-	since      time.Time // when it connected; zero if it is disconnected
 	lostAt     time.Time // when it was last lost as a neighbour; zero if it never was one
 	lostChosen bool      // it was a chosen neighbour when it was lost, and so is dialled for partition repair
 	chosen     bool      // it is a neighbour because this node chose it
@@ -51,10 +48,9 @@ type candidate struct {
 	departed   bool      // it has said goodbye, and has not connected since
 	proven     bool      // it was chosen for provenAfter, or in an earlier run
 
+	redial.Schedule
 	due         time.Time // earliest time for the next dial
-	failures    int       // failed dials since it was last connected
 	failedAt    time.Time // time of the last failed dial
-	shortConns  int       // consecutive connections that were shorter than steady
 	repairs     int       // successful repair dials
 	repairDue   time.Time // earliest time for the next repair dial
 	dialing     bool
@@ -76,7 +72,7 @@ func (c *candidate) seat() seat { return seat{c.id, c.group} }
 
 // credible reports whether c may enter a view: some node was connected to it recently, and after the last failed dial.
 func (c *candidate) credible(now time.Time) bool {
-	return !c.departed && now.Sub(c.heard) <= staleAfter && (c.failures == 0 || c.heard.After(c.failedAt))
+	return !c.departed && now.Sub(c.heard) <= staleAfter && (c.Failures == 0 || c.heard.After(c.failedAt))
 }
 
 // forgotten reports whether no peer has mentioned c for forgetAfter.
@@ -159,7 +155,7 @@ func (t *candidates) setGroup(c *candidate, group string, seen bool) {
 func (t *candidates) resample() {
 	var seats []seat
 	for _, c := range t.order {
-		if c.failures == 0 && !c.departed && (c.ours || c.record != nil) {
+		if c.Failures == 0 && !c.departed && (c.ours || c.record != nil) {
 			seats = append(seats, c.seat())
 		}
 	}
@@ -179,10 +175,11 @@ func (t *candidates) noteRecord(r signedRecord, now time.Time) *candidate {
 // met records that id is connected, with a remote address in the given network group.
 func (t *candidates) met(id peer.ID, group string, now time.Time) *candidate {
 	c := t.entry(id, now)
-	c.heard, c.failures = now, 0
-	if c.since.IsZero() {
-		c.since, c.departed = now, false
+	if c.Since.IsZero() {
+		c.departed = false
 	}
+	c.heard = now
+	c.Connected(now)
 	t.setGroup(c, group, true)
 	c.ours = true
 	t.view.observe(c.seat())
@@ -200,7 +197,7 @@ func (t *candidates) reached(id peer.ID, worked []ma.Multiaddr) {
 // or why a connection has ended early.
 func (t *candidates) retrySoon(now time.Time) {
 	for _, c := range t.order {
-		if backsOff := c.failures > 0 || c.shortConns > 0; backsOff && !c.dialing {
+		if backsOff := c.Failures > 0 || c.ShortConns > 0; backsOff && !c.dialing {
 			c.due = minTime(c.due, now.Add(t.random(yield)))
 		}
 	}
@@ -228,7 +225,7 @@ func (t *candidates) hear(c *candidate, at, now time.Time) {
 		return
 	}
 	c.heard = at
-	if c.failures > 0 && at.After(c.failedAt) && !c.dialing {
+	if c.Failures > 0 && at.After(c.failedAt) && !c.dialing {
 		c.due = minTime(c.due, now.Add(t.random(yield)))
 	}
 }
@@ -237,22 +234,18 @@ func (t *candidates) hear(c *candidate, at, now time.Time) {
 func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	t.offer(info, now)
 	c := t.byPeer[info.ID]
-	c.lostAt, c.heard, c.failures = now, now, 0
+	c.lostAt, c.heard = now, now
 	c.lostChosen, c.chosen, c.chosenAt = c.lostChosen || c.chosen, false, time.Time{}
-	c.due = now.Add(t.yield(t.self < info.ID))         // both notice the loss at once, so all releases must agree on this order
-	if c.since.IsZero() || now.Sub(c.since) < steady { // zero: it closed the connection before it was identified
-		c.shortConns++
-		c.due = now.Add(t.retry(c.shortConns))
-	} else {
-		c.shortConns = 0
+	c.due = now.Add(t.yield(t.self < info.ID)) // both notice the loss at once, so all releases must agree on this order
+	if delay := c.Lost(t.backoff(), now); delay > 0 {
+		c.due = now.Add(delay)
 	}
-	c.since = time.Time{}
 }
 
 // lostLast records that the peer id, which has just been lost, was this node's last neighbour. The cause may be that this machine has
 // changed networks, and the others would declare it dead during a backoff. So the backoff begins only with the second short connection.
 func (t *candidates) lostLast(id peer.ID, now time.Time) {
-	if c := t.byPeer[id]; c.shortConns == 1 {
+	if c := t.byPeer[id]; c.ShortConns == 1 {
 		c.due = now.Add(t.yield(t.self < id))
 	}
 }
@@ -266,7 +259,7 @@ func (t *candidates) left(id peer.ID, now time.Time) bool {
 	}
 	c.lostChosen = c.lostChosen || c.chosen
 	c.ours, c.chosen, c.chosenAt = false, false, time.Time{}
-	c.mentioned, c.lostAt, c.heard, c.since = now, now, time.Time{}, time.Time{}
+	c.mentioned, c.lostAt, c.heard, c.Since = now, now, time.Time{}, time.Time{}
 	if t.view.drop(id) {
 		t.resample()
 	}
@@ -337,7 +330,7 @@ func (t *candidates) worth(c *candidate) int {
 		return 0
 	case !c.lostAt.IsZero():
 		return 2
-	case c.failures == 0:
+	case c.Failures == 0:
 		return 1
 	}
 	return 0

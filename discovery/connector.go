@@ -23,9 +23,9 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
-	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/gossipstate/errno"
 )
 
 // dialTimeout bounds the dial of all addresses of one candidate. The transports try them in sequence, for 5 s each.
@@ -372,7 +372,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 			}
 		}
 	}
-	bootstrap.ClearBackoff(c.host, info.ID) // the table has its own backoff
+	redial.ClearBackoff(c.host, info.ID) // the table has its own backoff
 	return c.host.Connect(ctx, info)
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 )
 
 // multicastInterfaces lists the interfaces on which mDNS can find peers, and returns a text that changes with them and their addresses.

@@ -14,8 +14,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 )
 
 // This is libp2p's mDNS discovery (github.com/libp2p/specs, discovery/mdns.md) with one difference. go-libp2p queries
@@ -120,7 +119,7 @@ func (d *Discovery) mdnsAddrs() ([]ma.Multiaddr, error) {
 	if err != nil {
 		return nil, err
 	}
-	if forNodes := ma.FilterAddrs(listening, func(a ma.Multiaddr) bool { return bootstrap.BrowserTransport(a) == "" }); len(forNodes) > 0 {
+	if forNodes := ma.FilterAddrs(listening, func(a ma.Multiaddr) bool { return addrrank.BrowserTransport(a) == "" }); len(forNodes) > 0 {
 		listening = forNodes
 	}
 	return peer.AddrInfoToP2pAddrs(&peer.AddrInfo{ID: d.host.ID(), Addrs: addrrank.Trim(ma.Unique(listening), mdnsAddrsPerPacket)})

@@ -59,7 +59,7 @@ func (t *candidates) restore(r Remembered, now time.Time) {
 	t.reached(r.Info.ID, boundAddrs(r.Info.Addrs[:min(len(r.Info.Addrs), maxWorkedAddrs)])) // the cache lists them first
 	c := t.byPeer[r.Info.ID]
 	c.lostAt, c.heard, c.failedAt = r.Alive, r.Alive, r.Failed
-	c.failures = max(0, min(r.Failures, maxFailures))
+	c.Failures = max(0, min(r.Failures, maxFailures))
 	c.proven, c.lostChosen = r.Chosen, true
 	c.due = now.Add(t.random(yield)) // the peer does not know that this node is back, so its dial need not be awaited
 }
@@ -69,7 +69,7 @@ func (t *candidates) remembered(now time.Time, links links) []Remembered {
 	var all []Remembered
 	for _, c := range t.sorted() {
 		r := Remembered{
-			Info: peer.AddrInfo{ID: c.id, Addrs: c.addrs()}, Alive: c.lostAt, Failures: c.failures, Chosen: c.chosen || c.proven,
+			Info: peer.AddrInfo{ID: c.id, Addrs: c.addrs()}, Alive: c.lostAt, Failures: c.Failures, Chosen: c.chosen || c.proven,
 		}
 		switch {
 		case c.ours && links(c.id) != disconnected:
@@ -77,7 +77,7 @@ func (t *candidates) remembered(now time.Time, links links) []Remembered {
 		case c.ours && c.lostAt.IsZero():
 			r.Alive = c.heard // it disconnected just now
 		}
-		if c.failures > 0 {
+		if c.Failures > 0 {
 			r.Failed = c.failedAt
 		}
 		if !r.Alive.IsZero() && len(r.Info.Addrs) > 0 {

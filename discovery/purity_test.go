@@ -9,6 +9,6 @@ import (
 // The candidate table, the view and the selection of neighbours must be pure. They may use libp2p's peer and address
 // types.
 func TestCandidateTableIsPure(t *testing.T) {
-	puretest.CheckFiles(t, []string{"github.com/libp2p/go-libp2p/core/peer", "github.com/multiformats/go-multiaddr", "net/netip"},
-		"candidates.go", "netgroup.go", "sampler.go", "selection.go", "view.go")
+	puretest.CheckFiles(t, []string{"github.com/libp2p/go-libp2p/core/peer", "github.com/multiformats/go-multiaddr", "net/netip",
+		"github.com/p2pnode/p2pnode/discovery/redial"}, "redial/redial.go", "candidates.go", "netgroup.go", "sampler.go", "selection.go", "view.go")
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 const (
@@ -120,7 +122,7 @@ func (t *candidates) droppable(n int, now time.Time, links links, used func(peer
 	t.rng.Shuffle(len(idle), func(i, j int) { idle[i], idle[j] = idle[j], idle[i] })
 	slices.SortStableFunc(idle, func(a, b *candidate) int { return number(b.leftOver()) - number(a.leftOver()) })
 	n = max(0, min(n, len(idle)))
-	old := func(c *candidate) bool { return now.Sub(c.since) >= dropAfter }
+	old := func(c *candidate) bool { return now.Sub(c.Since) >= dropAfter }
 	for _, c := range idle[:n] {
 		if old(c) {
 			drop = append(drop, c.id)
@@ -142,7 +144,7 @@ func (c *candidate) leftOver() bool { return c.chosenAt.IsZero() }
 // untried reports whether c may be dialled although no neighbour is missing: it is in the view, and has neither failed
 // nor recently disconnected.
 func (t *candidates) untried(c *candidate, now time.Time) bool {
-	return c.failures == 0 && now.Sub(c.lostAt) >= repairRetry && t.view.has(c.id)
+	return c.Failures == 0 && now.Sub(c.lostAt) >= repairRetry && t.view.has(c.id)
 }
 
 // satisfied reports whether this node has chosen enough neighbours.
@@ -214,7 +216,7 @@ func (c *candidate) dialable(links links) bool {
 func (t *candidates) best(from []*candidate, n int) []*candidate {
 	t.rng.Shuffle(len(from), func(i, j int) { from[i], from[j] = from[j], from[i] })
 	groups := t.groups()
-	rank := func(c *candidate) [3]int { return [3]int{groups[c.group], c.failures, number(!t.view.has(c.id))} }
+	rank := func(c *candidate) [3]int { return [3]int{groups[c.group], c.Failures, number(!t.view.has(c.id))} }
 	var picked []*candidate
 	for len(picked) < n && len(from) > 0 {
 		i, least := 0, rank(from[0])
@@ -273,7 +275,7 @@ func (t *candidates) repair(now time.Time, links links) []peer.AddrInfo {
 
 // likelierToReturn orders departed peers: long-standing neighbours first, and then those that were dialled least and left last.
 func likelierToReturn(a, b *candidate) int {
-	return cmp.Or(number(b.proven)-number(a.proven), a.failures-b.failures, b.lostAt.Compare(a.lostAt))
+	return cmp.Or(number(b.proven)-number(a.proven), a.Failures-b.Failures, b.lostAt.Compare(a.lostAt))
 }
 
 func (t *candidates) take(cs []*candidate) []peer.AddrInfo {
@@ -300,16 +302,15 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 		c.repairs++
 	}
 	if ok {
-		c.failures, c.mentioned = 0, now
+		c.Failures, c.mentioned = 0, now
 		c.lostChosen = false
 		if !c.chosen { // also after a repair dial: this may be the only link between two parts of the network
 			c.chosen, c.chosenAt = !replacement, now
 		}
 		return
 	}
-	c.failures++
 	c.failedAt = now
-	retry := t.retry(c.failures)
+	retry := c.Failed(t.backoff())
 	if !c.lostAt.IsZero() && now.Sub(c.lostAt) < eagerFor {
 		retry = min(retry, lostRetry/2+t.random(lostRetry/2))
 	}
@@ -319,11 +320,8 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 	}
 }
 
-// retry returns the backoff after the given number of failed dials: dialRetry, doubled for each and capped at
-// maxDialRetry, and then randomized between half of that and all of it.
-func (t *candidates) retry(times int) time.Duration {
-	most := min(dialRetry<<min(times-1, 16), maxDialRetry)
-	return most/2 + t.random(most/2)
+func (t *candidates) backoff() redial.Backoff {
+	return redial.Backoff{First: dialRetry, Most: maxDialRetry, Int64N: t.rng.Int64N}
 }
 
 // wake returns when next may find a disconnected candidate. ok is false if there is none.

@@ -66,10 +66,10 @@ func (t *candidates) dispensable(n int, now time.Time, links links, needed func(
 		if c.shed {
 			stay /= stayAgain
 		}
-		return !c.ours || c.served.IsZero() || now.Sub(c.since) < stay || links(c.id) != inbound || needed(c.id)
+		return !c.ours || c.served.IsZero() || now.Sub(c.Since) < stay || links(c.id) != inbound || needed(c.id)
 	})
 	slices.SortStableFunc(open, func(a, b *candidate) int {
-		return cmp.Or(number(b.shed)-number(a.shed), a.since.Compare(b.since))
+		return cmp.Or(number(b.shed)-number(a.shed), a.Since.Compare(b.Since))
 	})
 	ids := make([]peer.ID, min(n, len(open)))
 	for i := range ids {

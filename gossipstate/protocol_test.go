@@ -37,8 +37,8 @@ func protocolText(t *testing.T) string {
 // packageDirs are where the packages of the tables of constants are. Their source is read, not imported: most constants are
 // their own business.
 var packageDirs = map[string]string{
-	"broadcast": "broadcast",
-	"load":      "internal/load", "membership": "internal/membership", "policy": "internal/policy",
+	"eventlog": "internal/eventlog", "board": "../nonce/internal/board", "format": "../nonce/internal/format",
+	"load": "internal/load", "membership": "internal/membership", "policy": "internal/policy",
 	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "internal/reconcile", "nonce": "../nonce",
 	"probe": "replica/internal/probe", "lifetime": "internal/lifetime", "tree": "internal/tree",
 	"syncer": "internal/syncer", "gate": "gate",
@@ -74,7 +74,7 @@ func TestTheLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 		listed[pkg+"."+name] = true
 	}
 	limit := regexp.MustCompile(`^(Max|Min)[A-Z]`)
-	for _, pkg := range []string{"wire", "liveness", "nonce"} {
+	for _, pkg := range []string{"wire", "liveness", "nonce", "board"} {
 		for name := range code[pkg] {
 			if limit.MatchString(name) {
 				require.True(t, listed[pkg+"."+name], "%s.%s is a limit that neither PROTOCOL.md nor failure-detection.md lists", pkg, name)

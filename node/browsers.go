@@ -11,7 +11,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
@@ -25,7 +25,7 @@ func (v *validator) browsers(c *NetworkConfig) {
 	v.require(c.TLSKey != "" || c.TLSCert == "", "network.tls_key", `""`, "must be set together with network.tls_cert")
 	listen := wellFormed(c.Listen)
 	for _, addr := range listen {
-		if bootstrap.BrowserTransport(addr) != "ws" || len(addr) < 3 {
+		if addrrank.BrowserTransport(addr) != "ws" || len(addr) < 3 {
 			continue
 		}
 		v.require(!addrs.IsSecureWebSocket(addr) || c.TLSCert != "", "network.listen", strconv.Quote(addr.String()),
@@ -37,8 +37,8 @@ func (v *validator) browsers(c *NetworkConfig) {
 	}
 	unserved := func(field string, announced []string) {
 		for _, addr := range wellFormed(announced) {
-			name := bootstrap.BrowserTransport(addr)
-			served := slices.ContainsFunc(listen, func(own multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(own) == name })
+			name := addrrank.BrowserTransport(addr)
+			served := slices.ContainsFunc(listen, func(own multiaddr.Multiaddr) bool { return addrrank.BrowserTransport(own) == name })
 			v.require(name == "" || served, field, strconv.Quote(addr.String()), "needs a /"+name+" address in network.listen")
 		}
 	}
@@ -78,7 +78,7 @@ func forwardedForBrowsers(advertised, detected []multiaddr.Multiaddr) (all []mul
 	})
 	lacksPublic := func(listener multiaddr.Multiaddr) bool {
 		return !slices.ContainsFunc(public, func(addr multiaddr.Multiaddr) bool {
-			return bootstrap.BrowserTransport(addr) == bootstrap.BrowserTransport(listener)
+			return addrrank.BrowserTransport(addr) == addrrank.BrowserTransport(listener)
 		})
 	}
 	for _, outside := range multiaddr.FilterAddrs(public, addrs.Direct) {

@@ -23,7 +23,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
@@ -111,7 +111,7 @@ func TestBrowserTransportsAcceptClients(t *testing.T) {
 	for name, listen := range browserAddrs {
 		t.Run(name, func(t *testing.T) {
 			n, target, client := startForBrowsers(t, localConfig(t, "n"), listen)
-			want := bootstrap.BrowserTransport(multiaddr.StringCast(listen))
+			want := addrrank.BrowserTransport(multiaddr.StringCast(listen))
 			require.Eventually(t, func() bool {
 				return greeted(t, client, target) && slices.ContainsFunc(n.host.Network().ConnsToPeer(client.ID()), func(c network.Conn) bool {
 					return addrs.Transport(c.RemoteMultiaddr()) == want

@@ -44,7 +44,7 @@ func TestFinishedJobSurvivesRetirementWhileItsOnlyHolderReboots(t *testing.T) {
 	holder.awaitKeysWithout(t, submitter, 0)
 	require.Equal(t, want, read(holder).Found)
 	require.Eventually(t, func() bool {
-		_, err := holder.topic(t).Get(ctx, nonce.Key{Job: id, Part: nonce.PartOutcome}.String(), "")
+		_, err := holder.topic(t).Get(ctx, nonce.Prefix+id.String()+"/outcome/0", "")
 		return err == nil
 	}, time.Minute, 20*time.Millisecond, "the holder becomes the keeper")
 }

@@ -1,6 +1,7 @@
 package nonce
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/bits"
 )
@@ -24,26 +25,14 @@ func newCells(r Range, size uint64) Cells {
 func (c Cells) Count() uint64 { return c.count }
 
 // At returns the range of cell i, which must be below Count.
-func (c Cells) At(i uint64) Range { return Range{Start: c.bound(i), End: c.bound(i + 1)} }
+func (c Cells) At(i uint64) Range { return Range{Start: c.Bound(i), End: c.Bound(i + 1)} }
 
-// bound returns the first nonce of cell i: start + floor(i*length/count), computed with 128-bit intermediates.
-func (c Cells) bound(i uint64) uint64 {
+// Bound returns the first nonce of cell i: start + floor(i*length/count), computed with 128-bit intermediates.
+func (c Cells) Bound(i uint64) uint64 {
 	hi, lo := bits.Mul64(i, c.all.Len())
 	q, _ := bits.Div64(hi, lo, c.count) // no panic: i <= count and length < 2^64, so hi < count
 	return c.all.Start + q
 }
-
-// numbers returns the total length of the cells in set, all of which must be below Count.
-func (c Cells) numbers(set RangeSet) uint64 {
-	var n uint64
-	for r := range set.Runs() {
-		n += c.bound(r.End) - c.bound(r.Start)
-	}
-	return n
-}
-
-// run returns the range of all cell numbers.
-func (c Cells) run() Range { return Range{Start: 0, End: c.count} }
 
 // Limits on the size and number of cells.
 const (
@@ -94,4 +83,39 @@ func ceilDiv(a, b uint64) uint64 {
 		return 0
 	}
 	return (a-1)/b + 1
+}
+
+// Parameters of the proof that a cell was scanned. A share is a nonce whose hash meets a target that is easier than the job's.
+const (
+	sharesPerCell = 16 // expected in a cell
+
+)
+
+// ShareTarget returns the largest hash that is a share of j. About 16 nonces of each cell meet it, or all if cells are no longer than that.
+func (j *Job) ShareTarget() Target {
+	var t Target
+	for i := range t {
+		t[i] = 0xff
+	}
+	if cells := j.Cells(); cells.shortest() > sharesPerCell {
+		top, _ := bits.Div64(sharesPerCell*cells.count, 0, cells.all.Len())
+		binary.BigEndian.PutUint64(t[:], top)
+	}
+	return t
+}
+
+// shortest returns the length of the shortest cell.
+func (c Cells) shortest() uint64 { return c.all.Len() / max(c.count, 1) }
+
+// MeanShares returns the number of shares that are expected in a cell.
+func (c Cells) MeanShares() uint64 { return min(sharesPerCell, c.shortest()) }
+
+// Index returns the cell that contains n, which must be in the range.
+func (c Cells) Index(n uint64) uint64 {
+	hi, lo := bits.Mul64(n-c.all.Start+1, c.count)
+	q, rest := bits.Div64(hi, lo, c.all.Len())
+	if rest == 0 {
+		return q - 1
+	}
+	return q
 }

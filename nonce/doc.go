@@ -1,5 +1,5 @@
-// Package nonce defines how the nodes of a network search a range of numbers together: jobs, their division into cells, the assignment
-// of cells to workers, and the records of progress and results. The package is pure and does no I/O.
+// Package nonce defines how the nodes of a network search a range of numbers together: jobs, their kinds, their division into cells, and
+// their progress and results. The package is pure and does no I/O. Package worker runs the jobs.
 //
 // All of this is ordinary replicated state, with each key in the namespace of the node that publishes it. <job> is 32 lowercase hex
 // digits: the first 16 bytes of SHA-256(submitter | value of work/<job>). A definition therefore cannot change, and no other node can
@@ -33,7 +33,4 @@
 //	cell i = [start + i*length/cells, start + (i+1)*length/cells)
 //
 // A set of cells is written as ascending runs: "0:12,13" means 0 to 11, and 13. Each set has exactly one encoding.
-//
-// A [Board] accepts these keys in any order. The same keys, live workers and times give the same results on every node, so workers that
-// see the same state never lease the same cell.
 package nonce

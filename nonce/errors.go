@@ -21,18 +21,6 @@ const (
 	FalseShare     Reason = "false-share"      // a share misses the share target or lies outside its segment
 )
 
-// refusedError reports that a value was rejected, and why. Every error caused by a peer's input has this type.
-type refusedError struct {
-	Reason Reason
-	Detail string
-}
-
-func (e *refusedError) Error() string { return e.Detail + " (" + string(e.Reason) + ")" }
-
-func refuse(reason Reason, format string, args ...any) error {
-	return &refusedError{Reason: reason, Detail: fmt.Sprintf(format, args...)}
-}
-
 // UnknownKindError reports a kind that this node does not support.
 type UnknownKindError struct {
 	Kind  string

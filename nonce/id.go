@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+
+	"github.com/p2pnode/p2pnode/nonce/internal/format"
 )
 
 // ID identifies a worker or submitter by its 32-byte owner key. IDs are ordered by their bytes. The zero ID means no node.
@@ -31,7 +33,7 @@ func NewJobID(submitter ID, definition []byte) JobID {
 // ParseJobID parses the format of JobID.String: 32 lowercase hex digits.
 func ParseJobID(text string) (JobID, error) {
 	var id JobID
-	if !hexInto(id[:], text) {
+	if !format.HexInto(id[:], text) {
 		return JobID{}, fmt.Errorf("job %.64q is not 32 lowercase hex digits", text)
 	}
 	return id, nil
@@ -56,7 +58,7 @@ func (h Hash) String() string {
 // ParseHash parses the format of Hash.String.
 func ParseHash(text string) (Hash, error) {
 	var h Hash
-	if !hexInto(h[:], text) {
+	if !format.HexInto(h[:], text) {
 		return Hash{}, fmt.Errorf("hash %.80q is not 64 lowercase hex digits", text)
 	}
 	slices.Reverse(h[:])
@@ -123,18 +125,4 @@ func decodeHex(what, text string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %d hex digits, an odd number: each byte needs two", what, digits)
 	}
 	return out, nil
-}
-
-// hexInto fills dst from exactly 2*len(dst) lowercase hex digits, the only encoding allowed in keys and values.
-func hexInto(dst []byte, text string) bool {
-	if len(text) != 2*len(dst) {
-		return false
-	}
-	for i := range len(text) {
-		if c := text[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return false
-		}
-	}
-	_, err := hex.Decode(dst, []byte(text))
-	return err == nil
 }

@@ -8,13 +8,15 @@ import (
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/gossipstate/charset"
+
+	"github.com/p2pnode/p2pnode/nonce/internal/format"
 )
 
 // Limits on a definition, which are checked before anything is stored.
 const (
 	MaxPayload  = 16 << 10 // bytes of Job.Payload
 	MaxJobName  = 64       // bytes of Job.Name
-	maxKindName = 32       // bytes of Job.Kind
+	MaxNote     = 256      // bytes of Job.Note
 	MaxPriority = 100      // largest Job.Priority
 )
 
@@ -82,7 +84,7 @@ func (j *Job) Cells() Cells { return newCells(j.Range, j.Cell) }
 
 // Validate checks a complete definition, except for the parts that depend on its kind.
 func (j *Job) Validate() error {
-	if err := j.validateReceived(); err != nil {
+	if err := j.ValidateReceived(); err != nil {
 		return err
 	}
 	for _, c := range j.Name {
@@ -93,11 +95,11 @@ func (j *Job) Validate() error {
 	return nil
 }
 
-// validateReceived is Validate for a job that is already published. Its name may have characters of any version of Unicode.
-func (j *Job) validateReceived() error {
+// ValidateReceived is Validate for a job that is already published. Its name may have characters of any version of Unicode.
+func (j *Job) ValidateReceived() error {
 	switch {
-	case !validKindName(j.Kind):
-		return fmt.Errorf("kind %.40q: want 1 to %d of a-z, 0-9 and -", j.Kind, maxKindName)
+	case !format.IsName(j.Kind):
+		return fmt.Errorf("kind %.40q: want 1 to %d of a-z, 0-9 and -", j.Kind, format.MaxName)
 	case len(j.Payload) > MaxPayload:
 		return fmt.Errorf("payload has %d bytes, at most %d", len(j.Payload), MaxPayload)
 	case j.Target == Target{}:
@@ -118,18 +120,6 @@ func (j *Job) validateReceived() error {
 		return err
 	}
 	return validateName(j.Name)
-}
-
-func validKindName(name string) bool {
-	if len(name) == 0 || len(name) > maxKindName {
-		return false
-	}
-	for i := range len(name) {
-		if c := name[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return false
-		}
-	}
-	return true
 }
 
 // validateName keeps control characters from other nodes out of terminals.
@@ -209,3 +199,12 @@ func (k Kinds) Find(name string) (Kind, error) {
 	}
 	return nil, &UnknownKindError{Kind: name, Known: slices.Sorted(maps.Keys(k))}
 }
+
+// Limits on what one worker publishes about one job.
+const (
+	MaxResults = 512 // results of one worker in one job
+
+)
+
+// Prefix is the prefix of every key of a job.
+const Prefix = "work/"

@@ -7,33 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 )
-
-func TestCellsPartitionTheRange(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		start := rapid.Uint64().Draw(t, "start")
-		length := rapid.Uint64Range(1, 200).Draw(t, "length")
-		if rapid.Bool().Draw(t, "huge") {
-			length = rapid.Uint64Range(1, math.MaxUint64).Draw(t, "huge length")
-		}
-		r := Range{Start: min(start, math.MaxUint64-length)}
-		r.End = r.Start + length
-		size := max(length/rapid.Uint64Range(1, 150).Draw(t, "parts"), 1)
-		cells := newCells(r, size)
-
-		next, shortest, longest := r.Start, uint64(math.MaxUint64), uint64(0)
-		for i := range cells.Count() {
-			c := cells.At(i)
-			require.Equal(t, next, c.Start)
-			next, shortest, longest = c.End, min(shortest, c.Len()), max(longest, c.Len())
-		}
-		require.Equal(t, r.End, next)
-		require.LessOrEqual(t, longest, size)
-		require.LessOrEqual(t, longest-shortest, uint64(1))
-		require.Equal(t, length, cells.numbers(NewRangeSet(cells.run())))
-	})
-}
 
 func TestDefaultCell(t *testing.T) {
 	const rate = 1e6
@@ -62,6 +36,7 @@ func TestDefaultCell(t *testing.T) {
 }
 
 func TestValidateNamesTheFault(t *testing.T) {
+	valid := Job{Kind: "list", Range: Range{End: 100}, Target: Target{0: 1}, Cell: 5, Submitted: time.UnixMilli(1)}
 	for want, change := range map[string]func(*Job){
 		`kind "Exec!": want 1 to 32 of a-z, 0-9 and -`: func(j *Job) { j.Kind = "Exec!" },
 		`payload has 16385 bytes, at most 16384`:       func(j *Job) { j.Payload = make([]byte, MaxPayload+1) },
@@ -84,16 +59,17 @@ func TestValidateNamesTheFault(t *testing.T) {
 			j.Submitted = time.Time{}
 		},
 	} {
-		j := hundred(change)
+		j := valid
+		change(&j)
 		require.EqualError(t, j.Validate(), want)
 	}
-	j := hundred(func(j *Job) { j.Name = "ночная смена №1" })
-	require.NoError(t, j.Validate())
+	valid.Name = "ночная смена №1"
+	require.NoError(t, valid.Validate())
 }
 
 func TestUnknownKindNamesTheKnownOnes(t *testing.T) {
-	_, err := NewKinds(listKind{}).Find("exec")
-	require.EqualError(t, err, `kind "exec" is not known; known: list`)
+	_, err := NewKinds(ExecKind{}).Find("list")
+	require.EqualError(t, err, `kind "list" is not known; known: exec`)
 	_, err = NewKinds().Find("exec")
 	require.EqualError(t, err, `kind "exec" is not known; known: none`)
 }
@@ -127,43 +103,11 @@ func TestHashIsFormattedInBitcoinByteOrder(t *testing.T) {
 	require.True(t, h.Meets(Target{0: 2}))
 }
 
-func TestNewJobIsRejectedIfItsCellsExceedWorkersRecordLimits(t *testing.T) {
-	r := Range{End: 1 << 30}
-	require.NoError(t, CheckNewCell(r, 1<<15, 0))
-	require.EqualError(t, CheckNewCell(r, 1<<14, 8), "cell size 16384 cuts range 0:1073741824 into 65536 cells, at most 32768: use 32768 or more")
-	require.NoError(t, CheckNewCell(r, 1<<14, 16))
-	require.NoError(t, CheckNewCell(r, 1<<10, 1000))
-	require.Error(t, CheckNewCell(r, 1<<9, 1000))
-
-	room := MaxSegment - len(EncodeDone(Segment{Results: MaxResults})) - len("99999,") // bytes that a segment holds at least when the next cell does not fit
-	require.LessOrEqual(t, sureCells*len("99999,"), (MaxSegments-1)*room)
-}
-
-// U+1FAE9 is printable since Go 1.27, and U+50000 in no version so far.
-func TestReadersAcceptNewerCharactersThanWritersUse(t *testing.T) {
-	for _, text := range []string{"a\U0001fae9", "a\U00050000"} {
-		j := hundred(func(j *Job) { j.Name = text })
-		require.ErrorContains(t, j.Validate(), "not in Unicode 15.0")
-		received, err := decodeJob(EncodeJob(&j))
-		require.NoError(t, err)
-		require.Equal(t, text, received.Name)
-
-		require.Equal(t, "a ", failureText(text))
-		_, err = DecodeLease(EncodeLease(Lease{Program: ProgramLease{Error: text}}))
-		require.NoError(t, err)
-		_, err = readRuns([]runJSON{{Error: text}})
-		require.NoError(t, err)
-	}
-}
-
-func TestReadersRefuseUnprintableCharacters(t *testing.T) {
-	for _, text := range []string{"a\x1b", "a\u202e", "a\u00a0"} {
-		j := hundred(func(j *Job) { j.Name = text })
-		_, err := decodeJob(EncodeJob(&j))
-		require.ErrorContains(t, err, "unprintable")
-		_, err = DecodeLease(EncodeLease(Lease{Program: ProgramLease{Error: text}}))
-		require.ErrorContains(t, err, "not printable")
-		_, err = readRuns([]runJSON{{Error: text}})
-		require.ErrorContains(t, err, "not printable")
-	}
+func FuzzParseProgram(f *testing.F) {
+	f.Add([]byte("sum 2\nhi"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if p, err := parseProgram(data); err == nil {
+			require.Equal(t, data, p.Payload())
+		}
+	})
 }

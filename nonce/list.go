@@ -6,9 +6,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/p2pnode/p2pnode/nonce/internal/format"
 )
 
 // Limits of lists. All are guesses.
@@ -18,8 +19,6 @@ const (
 	MaxList       = 8 << 20  // bytes of all items, each with a newline
 	MaxItemOutput = 45 << 10 // bytes that the program may print for one item; a value holds that much in base64
 
-	inputPageBytes = 45 << 10
-	maxInputPages  = MaxList/inputPageBytes + 1
 )
 
 // SplitList returns the lines of text as items. The last line needs no newline, and an empty line is an item.
@@ -55,8 +54,6 @@ func CheckList(items []string) error {
 	return nil
 }
 
-func joinList(items []string) []byte { return []byte(strings.Join(items, "\n") + "\n") }
-
 // completeList derives the range and the cells of j from its items, and binds the items to its payload.
 func completeList(j *Job) error {
 	p, err := parseProgram(j.Payload)
@@ -73,77 +70,7 @@ func completeList(j *Job) error {
 	if j.Range != (Range{}) && j.Range != all || j.Cell > 1 {
 		return errors.New("a job with a list has no range and no cell size: the program runs once for each item")
 	}
-	p.List = sha256.Sum256(joinList(j.Items))
+	p.List = sha256.Sum256(format.JoinList(j.Items))
 	j.Payload, j.Range, j.Cell, j.Stop = p.Payload(), all, 1, All
-	return nil
-}
-
-type inputJSON struct {
-	Input []byte `json:"input"`
-}
-
-// EncodeList returns the values of the pages with which a submitter publishes valid items.
-func EncodeList(items []string) (pages [][]byte) {
-	if len(items) == 0 {
-		return nil
-	}
-	for chunk := range slices.Chunk(joinList(items), inputPageBytes) {
-		pages = append(pages, encode(inputJSON{chunk}))
-	}
-	return pages
-}
-
-type inputPage struct {
-	text  []byte
-	epoch uint64
-}
-
-func (b *Board) sayInput(r *record, n int, value []byte) error {
-	delete(r.input, n)
-	if value == nil {
-		return nil
-	}
-	var v inputJSON
-	if err := decode(value, MaxValue, &v); err != nil {
-		return err
-	}
-	if r.input == nil {
-		r.input = make(map[int]inputPage)
-	}
-	r.input[n], r.newInput = inputPage{v.Input, b.epoch}, true
-	return nil
-}
-
-// isList reports whether j is a defined job with a list.
-func (j *job) isList() bool { return j.program() != nil && j.program().HasList() }
-
-// list returns the items of a defined job, or nil if it has none or some have not arrived.
-func (j *job) list() []string {
-	if r := j.workers[j.submitter]; j.items == nil && j.isList() && r != nil && r.newInput {
-		var text []byte
-		for n := range len(r.input) {
-			text = append(text, r.input[n].text...)
-		}
-		j.items, r.newInput = j.parseList(text), false
-	}
-	return j.items
-}
-
-// parseList returns the items in text, or nil unless they are those of the defined job j.
-func (j *job) parseList(text []byte) []string {
-	if !j.isList() || sha256.Sum256(text) != j.program().List || uint64(strings.Count(string(text), "\n")) != j.def.Range.End {
-		return nil
-	}
-	if items := SplitList(string(text)); CheckList(items) == nil {
-		return items
-	}
-	return nil
-}
-
-// Items returns the list of the defined job id, or nil if it has none or some items have not arrived. The caller must not modify it.
-func (b *Board) Items(id JobID) []string {
-	if j := b.jobs[id]; j != nil {
-		return j.list()
-	}
 	return nil
 }

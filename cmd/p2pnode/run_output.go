@@ -14,8 +14,8 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logging"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
@@ -159,7 +159,7 @@ func shareableOver(transport string, addrs []multiaddr.Multiaddr) multiaddr.Mult
 	var best multiaddr.Multiaddr
 	most := -1
 	for _, m := range addrs {
-		if bootstrap.BrowserTransport(m) != transport {
+		if addrrank.BrowserTransport(m) != transport {
 			continue
 		}
 		score := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/records"
 )
 
 func (a *app) stateLsCommand() *cobra.Command {
@@ -85,13 +86,7 @@ func (a *app) withoutJobKeys(entries []api.Value, prefix string) []api.Value {
 		return entries
 	}
 	all := len(entries)
-	entries = slices.DeleteFunc(entries, func(e api.Value) bool {
-		if !strings.HasPrefix(e.Key, nonce.Prefix) { // ParseKey would format an error
-			return false
-		}
-		_, err := nonce.ParseKey(e.Key)
-		return err == nil
-	})
+	entries = slices.DeleteFunc(entries, func(e api.Value) bool { return records.IsKey(e.Key) })
 	if hidden := all - len(entries); hidden > 0 {
 		a.note("not shown: %s of jobs; see %s", count(hidden, "key"), a.next("state", "ls", nonce.Prefix))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/records"
 )
 
 // maxShownFailures is the number of failures that are described beside the outputs of a job.
@@ -92,7 +93,7 @@ func merged(ranges []api.Range) (joined []api.Range) {
 	for _, r := range ranges {
 		all = append(all, nonce.Range{Start: uint64(r.Start), End: uint64(r.End)})
 	}
-	for r := range nonce.NewRangeSet(all...).Runs() {
+	for r := range records.Merge(all) {
 		joined = append(joined, api.Range{Start: api.Uint64(r.Start), End: api.Uint64(r.End)})
 	}
 	return joined

@@ -21,6 +21,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/redial"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -155,7 +156,7 @@ func (t Token) explain(a Answer) error {
 // ask uses the host's network directly, because a host behind a gate opens no stream to a peer that it does not know as a member.
 func (t Token) ask(ctx context.Context, h host.Host, p peer.AddrInfo, r Request) (Answer, error) {
 	h.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
-	bootstrap.ClearBackoff(h, p.ID) // Redeem has its own backoff
+	redial.ClearBackoff(h, p.ID) // Redeem has its own backoff
 	stream, err := h.Network().NewStream(network.WithAllowLimitedConn(ctx, "join"), p.ID)
 	if err != nil {
 		return Away, err

@@ -13,8 +13,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/multiformats/go-multiaddr"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/redial"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -48,7 +48,7 @@ func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
 	if err := r.do(ctx, func(t *loop) { p = t.dialTarget(member) }); err != nil {
 		return err
 	}
-	bootstrap.ClearBackoff(r.host, p)
+	redial.ClearBackoff(r.host, p)
 	ctx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
 	defer cancel()
 	return r.host.Connect(ctx, peer.AddrInfo{ID: p})

@@ -18,7 +18,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	readerfeed "github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"

@@ -16,7 +16,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap/hostopts"
+	"github.com/p2pnode/p2pnode/discovery/hostopts"
 )
 
 // How long a new host waits for its public address, and how often it checks. libp2p itself checks after 250 and 750 ms.

@@ -16,8 +16,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multistream"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/gossipstate/errno"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -92,7 +92,7 @@ func (s *Service) dial(ctx context.Context, target peer.ID) (_ network.Stream, a
 
 // dialOnce opens a stream regardless of the backoff of earlier dials, which would hide a member that has just come back.
 func (s *Service) dialOnce(ctx context.Context, target peer.ID) (network.Stream, error) {
-	bootstrap.ClearBackoff(s.host, target)
+	redial.ClearBackoff(s.host, target)
 	return s.replica.Stream(ctx, target, s.protocol)
 }
 

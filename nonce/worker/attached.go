@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 const (
@@ -104,8 +105,8 @@ func (l *loop) attach(a Attachment, now time.Time) (writes []Write, err error) {
 	}
 	for _, job := range a.Jobs {
 		if !hasPayload(kept, job.Payload) {
-			value := nonce.EncodeJob(&job)
-			writes = append(writes, Write{Key: definitionKey(nonce.NewJobID(l.cfg.Self, value)), Value: value, ContentType: nonce.ContentType})
+			value := board.EncodeJob(&job)
+			writes = append(writes, Write{Key: definitionKey(nonce.NewJobID(l.cfg.Self, value)), Value: value, ContentType: board.ContentType})
 			kept = append(kept, job.Payload)
 		}
 	}

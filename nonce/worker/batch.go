@@ -10,6 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // Errors of exec jobs that callers may test for.
@@ -36,7 +37,7 @@ func (p *Pool) setRoom(ctx context.Context, job *nonce.Job, input [][]byte) erro
 	if job.Kind != (nonce.ExecKind{}).Name() {
 		return nil
 	}
-	job.Room = nonce.MaxRoom
+	job.Room = board.MaxRoom
 	state, ok := p.state.(limited)
 	if !ok {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
@@ -31,7 +32,7 @@ func (e *JobError) Unwrap() error { return e.Err }
 
 const (
 	maxThreads   = 1024
-	maxJobs      = nonce.MaxJobs / 2 // this node's own jobs; half the limit, as peers may see all replacements before the withdrawals
+	maxJobs      = board.MaxJobs / 2 // this node's own jobs; half the limit, as peers may see all replacements before the withdrawals
 	keepFinished = maxJobs / 2       // own finished jobs that a node keeps; the next submission withdraws older ones
 )
 

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 func TestKillingTwoPoolsDuringAJobLosesNoResult(t *testing.T) {
@@ -41,7 +42,7 @@ func TestKillingTwoPoolsDuringAJobLosesNoResult(t *testing.T) {
 			taken += p.Counters().TakenOver
 		}
 		require.NotZero(t, taken)
-		cadence := nonce.Cadence(5)
+		cadence := board.Cadence(5)
 		require.LessOrEqual(t, tried, 10_000+2*uint64(2*cadence/(10*time.Millisecond)), "at most what two workers had not yet published is done again")
 	})
 }
@@ -91,13 +92,13 @@ func TestRestartedPoolResumesWhereItStopped(t *testing.T) {
 		id := submit(t, p, sleepJob(nonce.All, 3, 99))
 		settle(30*time.Second + 500*time.Millisecond)
 		p.kill()
-		held, _ := n.get(p.cfg.Self, nonce.Key{Job: id, Part: nonce.PartLease}.String())
+		held, _ := n.get(p.cfg.Self, board.Key{Job: id, Part: board.PartLease}.String())
 		again := n.start(t, 1)
 		settle(100 * time.Millisecond)
-		lease, err := nonce.DecodeLease([]byte(held))
+		lease, err := board.DecodeLease([]byte(held))
 		require.NoError(t, err)
-		text, _ := n.get(p.cfg.Self, nonce.Key{Job: id, Part: nonce.PartLease}.String())
-		now, err := nonce.DecodeLease([]byte(text))
+		text, _ := n.get(p.cfg.Self, board.Key{Job: id, Part: board.PartLease}.String())
+		now, err := board.DecodeLease([]byte(text))
 		require.NoError(t, err)
 		require.True(t, now.Lost.Equal(lease.Cells), "what it held when it died, it died over")
 
@@ -113,10 +114,10 @@ func TestFailedJobStaysFailed(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 9, func(c *Config) { c.Enabled = false })
 		id := submit(t, client, sleepJob(nonce.All))
-		lease := nonce.Key{Job: id, Part: nonce.PartLease}.String()
+		lease := board.Key{Job: id, Part: board.PartLease}.String()
 		for w := byte(1); w <= 3; w++ {
 			dead := &node{network: n, self: idOf(w)}
-			require.NoError(t, dead.Put(context.Background(), Write{Key: lease, Value: nonce.EncodeLease(nonce.Lease{Cells: nonce.Single(7)})}))
+			require.NoError(t, dead.Put(context.Background(), Write{Key: lease, Value: board.EncodeLease(board.Lease{Cells: board.Single(7)})}))
 		}
 		peers := n.startAll(t, 3)
 		got := await(t, client, id)
@@ -140,9 +141,9 @@ func TestReleaseFreesTheLeasesAndKeepsTheWork(t *testing.T) {
 		settle(10*time.Second + 500*time.Millisecond)
 		require.NoError(t, peers[1].Release(ctx))
 		done := peers[1].Counters().Cells
-		require.Equal(t, []string{nonce.Key{Job: id, Part: nonce.PartDone}.String()}, n.keys(peers[1].cfg.Self))
-		segment, _ := n.get(peers[1].cfg.Self, nonce.Key{Job: id, Part: nonce.PartDone}.String())
-		cells, err := nonce.DecodeDone([]byte(segment))
+		require.Equal(t, []string{board.Key{Job: id, Part: board.PartDone}.String()}, n.keys(peers[1].cfg.Self))
+		segment, _ := n.get(peers[1].cfg.Self, board.Key{Job: id, Part: board.PartDone}.String())
+		cells, err := board.DecodeDone([]byte(segment))
 		require.NoError(t, err)
 		require.Equal(t, done, cells.Cells.Len(), "everything it did is written")
 		settle(10 * time.Second)
@@ -230,7 +231,7 @@ func TestWorkersKeepOnlyDuplicateCellsOfFinishedJobs(t *testing.T) {
 		await(t, client, submit(t, client, sleepJob(nonce.All)))
 		for _, w := range workers {
 			keys := slices.DeleteFunc(n.keys(w.cfg.Self), func(key string) bool { return !strings.Contains(key, id.String()) })
-			require.Equal(t, []string{nonce.Key{Job: id, Part: nonce.PartDone}.String()}, keys)
+			require.Equal(t, []string{board.Key{Job: id, Part: board.PartDone}.String()}, keys)
 		}
 		for _, p := range []*peer{client, n.start(t, 4, func(c *Config) { c.Enabled = false })} {
 			require.Equal(t, ended, await(t, p, id))
@@ -250,9 +251,9 @@ func TestPlanningTakesAtMostATenthOfTheTime(t *testing.T) {
 			}
 		})
 		stranger := &node{network: n, self: nonce.ID{0: 66}}
-		lease := nonce.Key{Job: nonce.JobID{1}, Part: nonce.PartLease}.String()
+		lease := board.Key{Job: nonce.JobID{1}, Part: board.PartLease}.String()
 		for range 200 {
-			require.NoError(t, stranger.Put(context.Background(), Write{Key: lease, Value: nonce.EncodeLease(nonce.Lease{})}))
+			require.NoError(t, stranger.Put(context.Background(), Write{Key: lease, Value: board.EncodeLease(board.Lease{})}))
 			settle(50 * time.Millisecond)
 		}
 		p.kill()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // The keys of finished jobs count against the quota of their owners. Two rules keep them from blocking other writes: a submitter keeps
@@ -62,7 +63,7 @@ func (l *loop) offerFinished(finished []nonce.JobID) {
 			prefixes = append(prefixes, definitionKey(id)+"/journal/")
 		}
 		if !o.told.IsZero() && !o.thin {
-			prefixes = append(prefixes, nonce.Key{Job: id, Part: nonce.PartFound}.String(), definitionKey(id)+"/done/")
+			prefixes = append(prefixes, board.Key{Job: id, Part: board.PartFound}.String(), definitionKey(id)+"/done/")
 		}
 	}
 	for _, id := range finished {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 func TestASubmitterKeepsABoundedAmountOfFinishedJobs(t *testing.T) {
@@ -25,7 +26,7 @@ func TestASubmitterKeepsABoundedAmountOfFinishedJobs(t *testing.T) {
 		for i, id := range ids {
 			_, kept := n.get(client.cfg.Self, definitionKey(id))
 			require.Equal(t, i >= 5, kept, "job %d", i)
-			_, kept = n.get(worker.cfg.Self, nonce.Key{Job: id, Part: nonce.PartFound}.String())
+			_, kept = n.get(worker.cfg.Self, board.Key{Job: id, Part: board.PartFound}.String())
 			require.Equal(t, i >= 5, kept, "results of job %d", i)
 			for _, p := range []*peer{client, worker} {
 				require.Equal(t, nonce.Done, await(t, p, id).State, "running nodes remember it")

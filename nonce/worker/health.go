@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // Both are guesses.
@@ -29,7 +30,7 @@ func (h *health) succeed() { *h = health{succeeded: true, recovered: max(h.recov
 
 // fail records a failed run. Bad input must not look like a broken worker, so a streak must be twice as long as any from which the worker
 // has recovered, and a cell that has failed before does not count against a worker that has had a success.
-func (h *health) fail(cell nonce.Cell, now time.Time) {
+func (h *health) fail(cell board.Cell, now time.Time) {
 	if h.latest = now; h.failing() || cell.Losses > 0 && h.succeeded {
 		return
 	}

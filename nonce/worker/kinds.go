@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
@@ -29,7 +30,7 @@ func guardKinds(life context.Context, runner *callback.Runner, kinds nonce.Kinds
 		switch kind := kind.(type) {
 		case nonce.ExecKind, sha256d.Kind:
 			guarded[name] = kind
-		case nonce.ShareKind:
+		case board.ShareKind:
 			guarded[name] = guardedShareKind{g, kind}
 		default:
 			guarded[name] = g
@@ -79,7 +80,7 @@ func (k *guardedKind) open(f func() (nonce.Problem, error)) (nonce.Problem, erro
 
 type guardedShareKind struct {
 	*guardedKind
-	shares nonce.ShareKind
+	shares board.ShareKind
 }
 
 func (k guardedShareKind) OpenTarget(j *nonce.Job, target nonce.Target) nonce.Problem {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // loop is the goroutine that owns the board and all that this node publishes about its work.
 type loop struct {
 	*Pool
-	board   *nonce.Board
+	board   *board.Board
 	synced  bool   // the first snapshot is complete
 	waiting []call // calls deferred until synced
 	leaving bool   // Release was called
@@ -60,7 +61,7 @@ type loop struct {
 func newLoop(p *Pool) *loop {
 	return &loop{
 		Pool:     p,
-		board:    nonce.NewBoard(p.cfg.Kinds),
+		board:    board.NewBoard(p.cfg.Kinds),
 		own:      make(map[nonce.JobID]*own),
 		running:  make(map[nonce.JobID]*run),
 		canceled: make(map[nonce.JobID]bool),
@@ -174,7 +175,7 @@ func (l *loop) onFeed(f feed, now time.Time) {
 		return
 	}
 	c := f.change
-	k, err := nonce.ParseKey(c.Key)
+	k, err := board.ParseKey(c.Key)
 	mine := err == nil && c.Owner == l.cfg.Self && l.synced
 	if mine && l.echo(k, c.Deleted) {
 		return
@@ -196,9 +197,9 @@ func (l *loop) onFeed(f feed, now time.Time) {
 
 // echo reports whether a change of this node's key k repeats a write of this process. The board has that write already, and
 // perhaps a newer one.
-func (l *loop) echo(k nonce.Key, deleted bool) bool {
+func (l *loop) echo(k board.Key, deleted bool) bool {
 	switch {
-	case k.Part != nonce.PartDefinition:
+	case k.Part != board.PartDefinition:
 		o := l.own[k.Job]
 		return o != nil && o.written[k]
 	case deleted:
@@ -228,7 +229,7 @@ func (l *loop) apply(owner nonce.ID, key string, value []byte, now time.Time) {
 func (l *loop) applyOwn(writes []Write) {
 	now := time.Now()
 	for _, w := range writes {
-		if k, err := nonce.ParseKey(w.Key); err == nil && w.Delete && l.board.Problem(k.Job) != nil { // otherwise Watch has already delivered the deletion
+		if k, err := board.ParseKey(w.Key); err == nil && w.Delete && l.board.Problem(k.Job) != nil { // otherwise Watch has already delivered the deletion
 			l.canceled[k.Job] = true
 		}
 		l.apply(l.cfg.Self, w.Key, w.Value, now)
@@ -374,7 +375,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 			l.withdraw(id, now)
 		case known[id] && !slices.Contains(running, id):
 			l.leave(id, now)
-			l.unsay(id, nonce.PartStatus, now)
+			l.unsay(id, board.PartStatus, now)
 			l.thinOut(id, now)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // bench returns a loop that the test drives directly. No goroutine runs, and nothing is scanned or written.
@@ -24,7 +25,7 @@ func bench(t *testing.T) *loop {
 func (l *loop) define(t *testing.T, job nonce.Job, submitted time.Time) (nonce.JobID, Change) {
 	job.Submitted = submitted
 	require.NoError(t, l.complete(&job, submitted))
-	value := nonce.EncodeJob(&job)
+	value := board.EncodeJob(&job)
 	id := nonce.NewJobID(l.cfg.Self, value)
 	c := Change{Owner: l.cfg.Self, Key: definitionKey(id), Value: value}
 	l.applyOwn([]Write{{Key: c.Key, Value: value}})
@@ -42,7 +43,7 @@ func TestDelayedEchoOfOwnWritesIsIgnored(t *testing.T) {
 	l.plan(now)
 	lease, _, _, _, _ := l.board.Said(id, l.cfg.Self)
 	require.False(t, lease.Cells.Empty())
-	old := Change{Owner: l.cfg.Self, Key: nonce.Key{Job: id, Part: nonce.PartLease}.String(), Value: nonce.EncodeLease(nonce.Lease{})}
+	old := Change{Owner: l.cfg.Self, Key: board.Key{Job: id, Part: board.PartLease}.String(), Value: board.EncodeLease(board.Lease{})}
 	l.onFeed(feed{change: old}, now)
 	again, _, _, _, _ := l.board.Said(id, l.cfg.Self)
 	require.Equal(t, lease, again)
@@ -82,7 +83,7 @@ func TestWorkerLeavesJobsThatAreQueuedBehindOthers(t *testing.T) {
 	}
 	l.plan(now)
 	require.Len(t, l.scanner.queued(), maxActive)
-	require.True(t, l.pending[nonce.Key{Job: idle, Part: nonce.PartLease}.String()].write.Delete)
+	require.True(t, l.pending[board.Key{Job: idle, Part: board.PartLease}.String()].write.Delete)
 }
 
 func TestWriteSupersededDuringACommitStaysPending(t *testing.T) {
@@ -95,7 +96,7 @@ func TestWriteSupersededDuringACommitStaysPending(t *testing.T) {
 	require.Len(t, first, 1)
 	l.finish(id, l.own[id], 0, nil, now)
 	l.onPut(nil, now)
-	l.flush(now.Add(nonce.Cadence(1)))
+	l.flush(now.Add(board.Cadence(1)))
 	second := <-l.batches
 	require.Len(t, second, 2, "what is done, and the lease without it, in one commit")
 	require.Equal(t, `{"cells":"0"}`, string(second[0].Value))
@@ -120,7 +121,7 @@ func TestResultsAreWrittenFirstWhenQuotaIsExceeded(t *testing.T) {
 		l.onPut(err, now)
 		return keys
 	}
-	found := nonce.Key{Job: id, Part: nonce.PartFound}.String()
+	found := board.Key{Job: id, Part: board.PartFound}.String()
 	require.Len(t, next(errDisk), 3)
 	require.Equal(t, []string{found}, next(errDisk))
 	require.Len(t, next(errDisk), 3, "what is deleted may make the room")
@@ -137,7 +138,7 @@ func TestDoneSegmentsRecordTheirNumberOfResults(t *testing.T) {
 		id := submit(t, p, sleepJob(nonce.All, 0, 3))
 		await(t, p, id)
 		require.NoError(t, p.Release(context.Background()))
-		value, _ := n.get(p.cfg.Self, nonce.Key{Job: id, Part: nonce.PartDone}.String())
+		value, _ := n.get(p.cfg.Self, board.Key{Job: id, Part: board.PartDone}.String())
 		require.Equal(t, `{"cells":"0:100","results":"2"}`, value)
 	})
 }
@@ -152,7 +153,7 @@ func TestCellEndsWhenItsSlowestSliceFinishes(t *testing.T) {
 		defer cancel()
 		defer s.close()
 		// Slices take 50, 40, 30, 20 and 10 s.
-		s.add(&search{def: &nonce.Job{Stop: nonce.All}, problem: downhill{}, meter: &meter{}, lane: &lane{}}, nonce.Cell{Range: nonce.Range{End: 5}})
+		s.add(&search{def: &nonce.Job{Stop: nonce.All}, problem: downhill{}, meter: &meter{}, lane: &lane{}}, board.Cell{Range: nonce.Range{End: 5}})
 		start := time.Now()
 		e := <-s.events
 		require.True(t, e.end)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // All are guesses.
@@ -22,7 +23,7 @@ const (
 	draftSpread   = 2 * time.Second        // longest random delay on top of that
 	draftRetry    = time.Minute            // after a draft could not be published
 	supersededFor = time.Minute            // a published record stays, so that its deletion does not overtake the better one
-	maxKeptJobs   = nonce.MaxWorkerJobs / 4
+	maxKeptJobs   = board.MaxWorkerJobs / 4
 	maxKeptBytes  = 36 << 20 // the largest list with its outputs, and about half of the quota in a trusted network
 )
 
@@ -34,18 +35,18 @@ type draft struct {
 	sent  bool // the pages are in the outbox
 }
 
-func outcomeKey(id nonce.JobID, page int) nonce.Key {
-	return nonce.Key{Job: id, Part: nonce.PartOutcome, Segment: page}
+func outcomeKey(id nonce.JobID, page int) board.Key {
+	return board.Key{Job: id, Part: board.PartOutcome, Segment: page}
 }
 
 // beforeDeletion is called before the board learns that another owner's key k is gone.
-func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
+func (l *loop) beforeDeletion(k board.Key, c Change, now time.Time) {
 	_, submitter, defined := l.board.Job(k.Job)
 	ofSubmitter, status := defined && c.Owner == submitter, l.board.OutcomeStatus(k.Job, c.Owner)
 	switch {
 	case l.board.Attached(k.Job) && submitter != l.cfg.Self: // its result is of use only to its client
 	case !c.Retired:
-		if ofSubmitter && k.Part == nonce.PartDefinition {
+		if ofSubmitter && k.Part == board.PartDefinition {
 			l.dropOutcome(k.Job, now)
 		}
 		return

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // untimedShare is the part of its timeout that a program is assumed to take until it has run on this node (guess).
 const untimedShare = 20
 
 // overdue returns up to most cells to repeat, for a job in which this node has nothing else to do.
-func (l *loop) overdue(id nonce.JobID, workers []nonce.Worker, now time.Time, most int) []nonce.Cell {
+func (l *loop) overdue(id nonce.JobID, workers []nonce.Worker, now time.Time, most int) []board.Cell {
 	cells, next := l.board.Overdue(id, l.cfg.Self, workers, now, l.cellTime(id))
 	l.wakeAt(next)
 	return cells[:min(len(cells), most)]
@@ -36,7 +37,7 @@ func (l *loop) reportLastCells(id nonce.JobID, workers []nonce.Worker, now time.
 	if l.urgent {
 		return
 	}
-	if key := (nonce.Key{Job: id, Part: nonce.PartLease}).String(); l.pending[key].revision > l.sending[key] {
+	if key := (board.Key{Job: id, Part: board.PartLease}).String(); l.pending[key].revision > l.sending[key] {
 		l.urgent = l.board.InLastCells(id, workers, now)
 	}
 }

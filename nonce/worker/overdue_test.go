@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // sleepingKind is sleepKind with the given time for each nonce.
@@ -80,10 +81,10 @@ func TestSlowRunIsRepeatedOnlyOnRequest(t *testing.T) {
 
 func TestRepeatsVector(t *testing.T) {
 	const vector = `{"cells":"7","repeats":"7"}`
-	lease, err := nonce.DecodeLease([]byte(vector))
+	lease, err := board.DecodeLease([]byte(vector))
 	require.NoError(t, err)
 	require.True(t, lease.Repeats.Contains(7))
-	require.Equal(t, vector, string(nonce.EncodeLease(lease)))
+	require.Equal(t, vector, string(board.EncodeLease(lease)))
 }
 
 func TestLongCellKeepsItsFirstRunAndGetsTwoRepeats(t *testing.T) {

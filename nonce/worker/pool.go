@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // Pool runs one node's share of the work on one topic. All methods are safe for concurrent use. Those that take a context block until
@@ -223,15 +224,15 @@ func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	if full {
 		return nonce.JobID{}, ErrTooManyJobs
 	}
-	input := nonce.EncodeList(job.Items)
+	input := board.EncodeList(job.Items)
 	if err := p.setRoom(ctx, &job, input); err != nil {
 		return nonce.JobID{}, err
 	}
-	value := nonce.EncodeJob(&job)
+	value := board.EncodeJob(&job)
 	id := nonce.NewJobID(p.cfg.Self, value)
-	writes := []Write{{Key: definitionKey(id), Value: value, ContentType: nonce.ContentType}}
+	writes := []Write{{Key: definitionKey(id), Value: value, ContentType: board.ContentType}}
 	for n, page := range input {
-		writes = append(writes, Write{Key: nonce.Key{Job: id, Part: nonce.PartInput, Segment: n}.String(), Value: page, ContentType: nonce.ContentType})
+		writes = append(writes, Write{Key: board.Key{Job: id, Part: board.PartInput, Segment: n}.String(), Value: page, ContentType: board.ContentType})
 	}
 	for _, o := range old {
 		writes = append(writes, Write{Key: definitionKey(o), Delete: true})
@@ -273,7 +274,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil && job.Items == nil {
 		return err
 	}
-	job.Shares, job.SavesProgress = nonce.Provable(kind, job, workers), !isExec
+	job.Shares, job.SavesProgress = board.Provable(kind, job, workers), !isExec
 	if job.Submitted.IsZero() {
 		job.Submitted = now
 	}
@@ -294,7 +295,7 @@ func (p *Pool) Cancel(ctx context.Context, id nonce.JobID) error {
 }
 
 func definitionKey(id nonce.JobID) string {
-	return nonce.Key{Job: id, Part: nonce.PartDefinition}.String()
+	return board.Key{Job: id, Part: board.PartDefinition}.String()
 }
 
 // Jobs returns every job that this node knows, sorted by submission time and then by ID.

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -76,7 +77,7 @@ func TestWorkIsSharedEvenlyAndNoneIsDoneTwice(t *testing.T) {
 		}
 		settle(10 * time.Second)
 		for _, p := range peers {
-			_, leases := n.get(p.cfg.Self, nonce.Key{Job: id, Part: nonce.PartLease}.String())
+			_, leases := n.get(p.cfg.Self, board.Key{Job: id, Part: board.PartLease}.String())
 			require.False(t, leases, "a job that is over has no leases")
 		}
 	})
@@ -169,7 +170,7 @@ func TestFalseResultIsIgnoredAndCounted(t *testing.T) {
 		id := submit(t, peers[0], sleepJob(nonce.First, 99))
 		liar := &node{network: n, self: nonce.ID{0: 66}}
 		require.NoError(t, liar.Put(context.Background(), Write{
-			Key: nonce.Key{Job: id, Part: nonce.PartFound}.String(), Value: nonce.EncodeFound([]nonce.Result{{Nonce: 7}}),
+			Key: board.Key{Job: id, Part: board.PartFound}.String(), Value: board.EncodeFound([]nonce.Result{{Nonce: 7}}),
 		}))
 		got := await(t, peers[1], id)
 		require.Equal(t, nonce.Done, got.State)
@@ -216,7 +217,7 @@ func TestLeasesAreWrittenImmediatelyAndProgressIsBatched(t *testing.T) {
 		puts := p.node.puts
 		require.Len(t, puts, 2, "definition and lease")
 		require.Equal(t, start, puts[1].at)
-		require.Equal(t, nonce.Key{Job: id, Part: nonce.PartLease}.String(), puts[1].writes[0].Key)
+		require.Equal(t, board.Key{Job: id, Part: board.PartLease}.String(), puts[1].writes[0].Key)
 
 		got := await(t, p, id)
 		end := time.Now()
@@ -265,9 +266,9 @@ func TestManyScatteredCellsFillSealedSegments(t *testing.T) {
 		for _, p := range peers {
 			segments := 0
 			for _, key := range n.keys(p.cfg.Self) {
-				if k, err := nonce.ParseKey(key); err == nil && k.Part == nonce.PartDone {
+				if k, err := board.ParseKey(key); err == nil && k.Part == board.PartDone {
 					value, _ := n.get(p.cfg.Self, key)
-					require.LessOrEqual(t, len(value), nonce.MaxSegment)
+					require.LessOrEqual(t, len(value), board.MaxSegment)
 					segments++
 				}
 			}
@@ -443,7 +444,7 @@ func TestRateIsReportedDespiteFrequentStateChanges(t *testing.T) {
 		for range 40 {
 			settle(500 * time.Millisecond)
 			require.NoError(t, other.Put(context.Background(), Write{
-				Key: nonce.Key{Job: id, Part: nonce.PartLease}.String(), Value: nonce.EncodeLease(nonce.Lease{}),
+				Key: board.Key{Job: id, Part: board.PartLease}.String(), Value: board.EncodeLease(board.Lease{}),
 			}))
 		}
 		require.InDelta(t, 100, p.Rate(), 2)

@@ -13,10 +13,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // MaxOutput is the limit on the output of one run of a Program, in bytes.
-const MaxOutput = nonce.MaxValue
+const MaxOutput = board.MaxValue
 
 // Program is a program that this node runs for exec jobs. docs/programs.md describes its request and its output.
 type Program struct {
@@ -123,8 +124,8 @@ func parseResult(line []byte) (nonce.Result, error) {
 	}
 	var value bytes.Buffer
 	_ = json.Compact(&value, v.Value) // Unmarshal has validated it
-	if value.Len() > nonce.MaxResultValue {
-		return nonce.Result{}, fmt.Errorf("the value has %d bytes, at most %d", value.Len(), nonce.MaxResultValue)
+	if value.Len() > board.MaxResultValue {
+		return nonce.Result{}, fmt.Errorf("the value has %d bytes, at most %d", value.Len(), board.MaxResultValue)
 	}
-	return nonce.ValueResult(n, value.String()), nil
+	return board.ValueResult(n, value.String()), nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // These were tuned with BenchmarkBatch of package testnet.
@@ -55,7 +56,7 @@ func (u *usage) observe(took time.Duration) {
 // execution is one run of a program.
 type execution struct {
 	job      nonce.JobID
-	cell     nonce.Cell
+	cell     board.Cell
 	program  Program
 	name     string // see callbackName
 	request  []byte
@@ -144,12 +145,12 @@ func (l *loop) isProgram(id nonce.JobID) bool {
 }
 
 // alone reports whether a cell must not run beside others: it may kill the node, and they would fail with it.
-func alone(cell nonce.Cell) bool { return cell.Suspect && cell.LastAttempt() }
+func alone(cell board.Cell) bool { return cell.Suspect && cell.LastAttempt() }
 
 // offer is what this node could lease of one job.
 type offer struct {
 	job   nonce.JobID
-	cells []nonce.Cell
+	cells []board.Cell
 	ahead int // how many runs may wait for a thread
 }
 
@@ -195,7 +196,7 @@ func (l *loop) offerOf(id nonce.JobID, competes bool, workers []nonce.Worker, no
 	p, _ := l.board.Program(id)
 	l.wakeAt(now.Add(max(p.Pause(1)/4, flushPause)))
 	open, others := l.board.Demand(id, l.cfg.Self, workers, now)
-	most := nonce.MaxLease - int(o.lease.Cells.Len())
+	most := board.MaxLease - int(o.lease.Cells.Len())
 	progressing := len(l.runs.active) == 0 || now.Sub(l.runs.active[len(l.runs.active)-1].startAt) < 2*shortRun
 	switch {
 	case o.health.steppedBack(p, others, now):
@@ -204,7 +205,7 @@ func (l *loop) offerOf(id nonce.JobID, competes bool, workers []nonce.Worker, no
 		}
 	case o.health.failing() && !p.HasList(): // a broken program ends such a job early, so few cells need to be tried
 	case o.usage.typical > 0 && o.usage.typical < shortRun && progressing:
-		of.ahead = min(l.cfg.Threads*int(max(l.queueTime()/o.usage.typical, 1)), nonce.MaxLease)
+		of.ahead = min(l.cfg.Threads*int(max(l.queueTime()/o.usage.typical, 1)), board.MaxLease)
 		if others > 0 { // towards the end, the cells go to whichever worker is free
 			of.ahead = min(of.ahead, int(open)/(others+1)+l.cfg.Threads*int(leaseAhead/2/o.usage.typical))
 		}
@@ -238,7 +239,7 @@ func (l *loop) takeOffers(offers []*offer, now time.Time) {
 }
 
 // leaseRun queues a run and adds its cell to the lease, which the caller writes.
-func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
+func (l *loop) leaseRun(id nonce.JobID, cell board.Cell, now time.Time) {
 	o := l.own[id]
 	o.meter.sample(now)
 	p, _ := l.board.Program(id)
@@ -246,7 +247,7 @@ func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
 	o.addToLease(cell)
 	lease.Timeout, lease.Journal, lease.Round = (program.Timeout + time.Second - 1).Truncate(time.Second), true, o.round
 	if !cell.Suspect && (cell.Borrowed || l.backlog() >= 0) { // a death must count against a suspect cell, however soon it comes
-		lease.Queued = lease.Queued.Union(nonce.Single(cell.Index))
+		lease.Queued = lease.Queued.Union(board.Single(cell.Index))
 	}
 	def, _, _ := l.board.Job(id)
 	r := &execution{
@@ -261,7 +262,7 @@ func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
 // leasesCommitted allows the runs to start whose leases are in the commit that has just succeeded.
 func (l *loop) leasesCommitted(now time.Time) {
 	for _, r := range l.runs.queued {
-		if r.startAt.IsZero() && l.sending[nonce.Key{Job: r.job, Part: nonce.PartLease}.String()] >= r.revision {
+		if r.startAt.IsZero() && l.sending[board.Key{Job: r.job, Part: board.PartLease}.String()] >= r.revision {
 			if r.startAt = now; r.cell.Borrowed {
 				r.startAt = now.Add(min(borrowDelay+time.Duration(l.participants)*borrowDelayPerWorker, time.Second))
 			}
@@ -295,7 +296,7 @@ func (l *loop) startRuns(now time.Time) {
 		r.startAt, l.runs.active = now, append(l.runs.active, r)
 		l.runs.starts <- r
 		if lease := &o.lease.Program; lease.Queued.Contains(r.cell.Index) {
-			lease.Queued = lease.Queued.Subtract(nonce.Single(r.cell.Index))
+			lease.Queued = lease.Queued.Subtract(board.Single(r.cell.Index))
 			l.writeLease(r.job, o, r.cell.Borrowed && r.charged >= shortRun, now)
 		}
 	}
@@ -341,7 +342,7 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	o.usage.seconds += (r.took - r.charged).Seconds() / r.weight
 	o.usage.observe(r.took)
 	cells := []uint64{r.cell.Index}
-	run := nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure(), Took: r.took}
+	run := board.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure(), Took: r.took}
 	if f := l.record(r.job, run, now); f.Cause != "" {
 		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", f.Cause)
 		if o.health.fail(r.cell, now); o.health.failing() && !o.lease.Program.Failing {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // cellFunc is a program as a function of its cell.
@@ -218,7 +219,7 @@ func TestExecGivesUpOnABrokenProgram(t *testing.T) {
 		job.Range.End = 100_000
 		p := await(t, a, submit(t, a, job))
 		require.Equal(t, nonce.Failed, p.State)
-		require.Len(t, p.Failed, nonce.MaxFailedCells)
+		require.Len(t, p.Failed, board.MaxFailedCells)
 	})
 }
 
@@ -333,7 +334,7 @@ func TestParseOutput(t *testing.T) {
 	cell := nonce.Range{Start: 5, End: math.MaxUint64}
 	results, err := parseOutput([]byte(`{"nonce":18446744073709551614}`+"\n\n"+`{"nonce":"5", "value": [1, "a b"]}`), cell)
 	require.NoError(t, err)
-	require.Equal(t, []nonce.Result{nonce.ValueResult(math.MaxUint64-1, "null"), nonce.ValueResult(5, `[1,"a b"]`)}, results)
+	require.Equal(t, []nonce.Result{board.ValueResult(math.MaxUint64-1, "null"), board.ValueResult(5, `[1,"a b"]`)}, results)
 	for output, want := range map[string]string{
 		`7`:                                "not JSON of the form",
 		`{"nonce":7,"value":"` + "\xff\"}": "not JSON of the form",
@@ -342,7 +343,7 @@ func TestParseOutput(t *testing.T) {
 		`{"nonce":4}`:                      "outside the cell",
 		"{\"nonce\":7}\n{\"nonce\":7}":     "line 2 of the output: nonce 7 has a result already",
 		strings.Repeat("\n", MaxOutput+1):  "at most 65536",
-		`{"nonce":7,"value":"` + strings.Repeat("x", nonce.MaxResultValue) + `"}`: "at most 16384",
+		`{"nonce":7,"value":"` + strings.Repeat("x", board.MaxResultValue) + `"}`: "at most 16384",
 	} {
 		_, err := parseOutput([]byte(output), cell)
 		require.ErrorContains(t, err, want)
@@ -354,8 +355,8 @@ func FuzzProgramOutput(f *testing.F) {
 	f.Add([]byte(`{"nonce":"7","value":{"A":["<\u2028>"]}}` + "\n" + `{"nonce":8}`))
 	f.Fuzz(func(t *testing.T, output []byte) {
 		results, err := parseOutput(output, nonce.Range{End: nonce.MaxResults})
-		if value := nonce.EncodeFound(results); err == nil && len(results) > 0 && len(value) <= nonce.MaxValue {
-			got, err := nonce.DecodeFound(value, nonce.ID{})
+		if value := board.EncodeFound(results); err == nil && len(results) > 0 && len(value) <= board.MaxValue {
+			got, err := board.DecodeFound(value, nonce.ID{})
 			require.NoError(t, err)
 			require.Equal(t, results, got)
 		}

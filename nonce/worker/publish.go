@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 const (
@@ -18,8 +19,8 @@ const (
 // own is what this node publishes as a worker about one job.
 type own struct {
 	hasLease  bool
-	lease     nonce.Lease
-	segments  []nonce.RangeSet // of done cells; only the last one still grows
+	lease     board.Lease
+	segments  []board.RangeSet // of done cells; only the last one still grows
 	found     []nonce.Result
 	unwritten bool        // found has results that the next commit must add
 	ended     bool        // it says how the job ended, which is this node's own
@@ -34,7 +35,7 @@ type own struct {
 
 	round    uint64 // of the exec job, to which health and the lease belong
 	health   health
-	died     nonce.RangeSet // cells that an earlier process was running, until the journal has their failures
+	died     board.RangeSet // cells that an earlier process was running, until the journal has their failures
 	obsolete time.Time      // since when the journal of the finished job is not needed; zero if it is
 	retired  nonce.ID       // the owner for whose retirement draft was made
 
@@ -46,7 +47,7 @@ type own struct {
 	recordsUntil time.Time // until when nodes that have not seen the submitter go may need this worker's records
 	noticeUntil  time.Time // until when the status says that this node has removed its job; zero if it has not
 
-	written map[nonce.Key]bool // by this process: their changes in the state are echoes
+	written map[board.Key]bool // by this process: their changes in the state are echoes
 	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
 }
 
@@ -75,7 +76,7 @@ type outbox struct {
 }
 
 type pending struct {
-	key      nonce.Key
+	key      board.Key
 	write    Write
 	revision uint64
 	result   bool // write contains results
@@ -107,29 +108,29 @@ func (l *loop) put(ctx context.Context) {
 
 // write sets this node's key k to value, or deletes it if value is nil. The board is updated immediately, and the State
 // with the next commit.
-func (l *loop) write(k nonce.Key, value []byte, urgent bool, now time.Time) {
+func (l *loop) write(k board.Key, value []byte, urgent bool, now time.Time) {
 	o := l.own[k.Job]
 	if o.written == nil {
-		o.written = make(map[nonce.Key]bool)
+		o.written = make(map[board.Key]bool)
 	}
 	o.written[k] = true
 	l.enqueue(k, value, urgent, now)
 }
 
 // enqueue gives a write to the board and to the outbox.
-func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
+func (l *loop) enqueue(k board.Key, value []byte, urgent bool, now time.Time) {
 	key := k.String()
 	l.apply(l.cfg.Self, key, value, now)
 	w := Write{Key: key, Value: value, Delete: value == nil}
 	if value != nil {
-		w.ContentType = nonce.ContentType
+		w.ContentType = board.ContentType
 	}
 	if len(l.pending) == 0 {
 		l.since = now
 	}
 	l.revision++
 	delete(l.parked, key)
-	l.pending[key] = pending{key: k, write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil, attached: l.board.Attached(k.Job)}
+	l.pending[key] = pending{key: k, write: w, revision: l.revision, result: k.Part == board.PartFound && value != nil, attached: l.board.Attached(k.Job)}
 	l.urgent = l.urgent || urgent
 }
 
@@ -167,7 +168,7 @@ func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 	case l.urgent:
 		return l.last.Add(flushPause), true
 	}
-	return l.last.Add(nonce.Cadence(l.participants)), true
+	return l.last.Add(board.Cadence(l.participants)), true
 }
 
 // next returns the keys of the next commit, normally all pending ones. After every second failure it returns only the results, if there
@@ -243,7 +244,7 @@ func (l *loop) endWaits(key string, err error) {
 
 // afterCommit sends nil to done once the pending write of k, if there is one, is committed, or an error if it is given up. done must
 // have room for that.
-func (l *loop) afterCommit(k nonce.Key, done chan error) {
+func (l *loop) afterCommit(k board.Key, done chan error) {
 	if _, ok := l.pending[k.String()]; !ok {
 		done <- nil
 		return
@@ -251,15 +252,15 @@ func (l *loop) afterCommit(k nonce.Key, done chan error) {
 	l.awaited[k.String()] = append(l.awaited[k.String()], done)
 }
 
-func (o *own) addToLease(c nonce.Cell) {
-	o.lease.Cells = o.lease.Cells.Union(nonce.Single(c.Index))
+func (o *own) addToLease(c board.Cell) {
+	o.lease.Cells = o.lease.Cells.Union(board.Single(c.Index))
 	if c.Repeat {
-		o.lease.Repeats = o.lease.Repeats.Union(nonce.Single(c.Index))
+		o.lease.Repeats = o.lease.Repeats.Union(board.Single(c.Index))
 	}
 }
 
 // take leases cells and queues them for scanning.
-func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time.Time) {
+func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []board.Cell, now time.Time) {
 	o := l.ownOf(id)
 	s := &search{job: id, def: def, problem: l.board.Problem(id), meter: &o.meter, lane: &o.lane}
 	if p := l.board.ShareProblem(id); p != nil {
@@ -289,26 +290,26 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 func (l *loop) finish(id nonce.JobID, o *own, cell uint64, shares []uint64, now time.Time) {
 	l.writeFound(id, o, now)
 	n := max(len(o.segments)-1, 0)
-	last := l.board.Segment(l.cfg.Self, nonce.Key{Job: id, Part: nonce.PartDone, Segment: n})
-	alone := nonce.Segment{Cells: nonce.Single(cell), Results: len(o.found), HasShares: l.board.ShareProblem(id) != nil, Shares: shares}
+	last := l.board.Segment(l.cfg.Self, board.Key{Job: id, Part: board.PartDone, Segment: n})
+	alone := board.Segment{Cells: board.Single(cell), Results: len(o.found), HasShares: l.board.ShareProblem(id) != nil, Shares: shares}
 	grown := alone
 	if len(o.segments) > 0 {
 		grown.Cells = o.segments[n].Union(alone.Cells)
 		grown.Shares = slices.Compact(slices.Sorted(slices.Values(slices.Concat(last.Shares, shares))))
 	}
-	value := nonce.EncodeDone(grown)
+	value := board.EncodeDone(grown)
 	// Cells that an earlier version finished without shares must not lower this node's total.
-	if len(value) > nonce.MaxSegment || !last.Cells.Empty() && last.HasShares != alone.HasShares {
-		n, grown, value = n+1, alone, nonce.EncodeDone(alone)
+	if len(value) > board.MaxSegment || !last.Cells.Empty() && last.HasShares != alone.HasShares {
+		n, grown, value = n+1, alone, board.EncodeDone(alone)
 	}
-	if n == nonce.MaxSegments {
+	if n == board.MaxSegments {
 		l.stopFull(id, o, now)
 		return
 	}
 	o.segments = append(o.segments[:n], grown.Cells)
-	l.write(nonce.Key{Job: id, Part: nonce.PartDone, Segment: n}, value, false, now)
+	l.write(board.Key{Job: id, Part: board.PartDone, Segment: n}, value, false, now)
 	l.drop(id, []uint64{cell}, now)
-	if n == nonce.MaxSegments-1 && len(value) > nonce.MaxSegment/2 {
+	if n == board.MaxSegments-1 && len(value) > board.MaxSegment/2 {
 		l.stopFull(id, o, now)
 	}
 }
@@ -329,7 +330,7 @@ func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 	l.log.Info("found a result", "job", id, "nonce", e.hit.Nonce, "hash", e.hit.Hash)
 	o.unwritten = true
 	// Each write encodes and verifies all results, so those that arrive before the same commit are written together.
-	if key := (nonce.Key{Job: id, Part: nonce.PartFound}).String(); l.pending[key].revision == l.sending[key] {
+	if key := (board.Key{Job: id, Part: board.PartFound}).String(); l.pending[key].revision == l.sending[key] {
 		l.writeFound(id, o, now)
 	}
 }
@@ -338,7 +339,7 @@ func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 func (l *loop) writeFound(id nonce.JobID, o *own, now time.Time) {
 	if o.unwritten {
 		o.unwritten = false
-		l.write(nonce.Key{Job: id, Part: nonce.PartFound}, nonce.EncodeFound(o.found), true, now)
+		l.write(board.Key{Job: id, Part: board.PartFound}, board.EncodeFound(o.found), true, now)
 	}
 }
 
@@ -357,10 +358,10 @@ func (l *loop) drop(id nonce.JobID, cells []uint64, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id && slices.Contains(cells, t.cell) })
 	for _, c := range cells {
-		o.lease.Cells = o.lease.Cells.Subtract(nonce.Single(c))
-		o.lease.Repeats = o.lease.Repeats.Subtract(nonce.Single(c))
-		o.lease.Lost = o.lease.Lost.Subtract(nonce.Single(c))
-		o.lease.Program.Queued = o.lease.Program.Queued.Subtract(nonce.Single(c))
+		o.lease.Cells = o.lease.Cells.Subtract(board.Single(c))
+		o.lease.Repeats = o.lease.Repeats.Subtract(board.Single(c))
+		o.lease.Lost = o.lease.Lost.Subtract(board.Single(c))
+		o.lease.Program.Queued = o.lease.Program.Queued.Subtract(board.Single(c))
 	}
 	l.writeLease(id, o, o.lease.Cells.Empty(), now)
 }
@@ -370,11 +371,11 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id })
 	busy := !o.lease.Cells.Empty()
-	o.lease.Cells, o.lease.Repeats, o.lease.Program.Queued = nonce.RangeSet{}, nonce.RangeSet{}, nonce.RangeSet{}
+	o.lease.Cells, o.lease.Repeats, o.lease.Program.Queued = board.RangeSet{}, board.RangeSet{}, board.RangeSet{}
 	switch {
 	case o.hasLease && o.lease.Lost.Empty() && o.lease.Program.Failures[0].Empty():
 		o.hasLease = false
-		l.write(nonce.Key{Job: id, Part: nonce.PartLease}, nil, true, now)
+		l.write(board.Key{Job: id, Part: board.PartLease}, nil, true, now)
 	case busy:
 		l.writeLease(id, o, true, now)
 	}
@@ -389,15 +390,15 @@ func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	}
 	l.takeBack(id, now)
 	l.deleteObsolete(id, now)
-	l.unsay(id, nonce.PartWaiver, now)
+	l.unsay(id, board.PartWaiver, now)
 	if o.ended {
 		o.ended = false
-		l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nil, false, now)
+		l.write(board.Key{Job: id, Part: board.PartEnd}, nil, false, now)
 	}
 	if now.Before(o.noticeUntil) {
 		return
 	}
-	l.unsay(id, nonce.PartStatus, now)
+	l.unsay(id, board.PartStatus, now)
 	if s := l.board.OutcomeStatus(id, l.cfg.Self); s.Counts || s.Recorded && o.draft != nil {
 		return // the job outlives its submitter
 	}
@@ -408,13 +409,13 @@ func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 // takeBack deletes all records that this node has published as a worker on a job.
 func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 	o := l.own[id]
-	o.lease.Lost, o.lease.Program = nonce.RangeSet{}, nonce.ProgramLease{}
+	o.lease.Lost, o.lease.Program = board.RangeSet{}, board.ProgramLease{}
 	l.leave(id, now)
 	for n := range o.segments {
-		l.write(nonce.Key{Job: id, Part: nonce.PartDone, Segment: n}, nil, false, now)
+		l.write(board.Key{Job: id, Part: board.PartDone, Segment: n}, nil, false, now)
 	}
 	if len(o.found) > 0 {
-		l.write(nonce.Key{Job: id, Part: nonce.PartFound}, nil, false, now)
+		l.write(board.Key{Job: id, Part: board.PartFound}, nil, false, now)
 	}
 	o.segments, o.found, o.unwritten = nil, nil, false
 }
@@ -438,8 +439,8 @@ func (l *loop) thinOut(id nonce.JobID, now time.Time) {
 	}
 	l.takeBack(id, now)
 	if !twice.Empty() {
-		o.segments = []nonce.RangeSet{twice}
-		l.write(nonce.Key{Job: id, Part: nonce.PartDone}, nonce.EncodeDone(nonce.Segment{Cells: twice}), false, now)
+		o.segments = []board.RangeSet{twice}
+		l.write(board.Key{Job: id, Part: board.PartDone}, board.EncodeDone(board.Segment{Cells: twice}), false, now)
 	}
 	o.thin = true
 }
@@ -454,7 +455,7 @@ func (l *loop) keep(id nonce.JobID, now time.Time) {
 		return
 	}
 	l.ownOf(id).ended = true
-	l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nonce.EncodeEnd(end), true, now)
+	l.write(board.Key{Job: id, Part: board.PartEnd}, board.EncodeEnd(end), true, now)
 }
 
 func (l *loop) writeLease(id nonce.JobID, o *own, urgent bool, now time.Time) {
@@ -462,5 +463,5 @@ func (l *loop) writeLease(id nonce.JobID, o *own, urgent bool, now time.Time) {
 	if s := l.seriesOf(id); s != nil {
 		o.lease.Rate = uint64(s.meter.rate(now))
 	}
-	l.write(nonce.Key{Job: id, Part: nonce.PartLease}, nonce.EncodeLease(o.lease), urgent, now)
+	l.write(board.Key{Job: id, Part: board.PartLease}, board.EncodeLease(o.lease), urgent, now)
 }

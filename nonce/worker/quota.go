@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // parkedRetry is the time between attempts to commit the parked writes (guess).
@@ -20,7 +21,7 @@ func (l *loop) park(err error, now time.Time) {
 		return
 	}
 	for key, p := range l.pending {
-		if p.key.Part == nonce.PartJournal && !p.write.Delete {
+		if p.key.Part == board.PartJournal && !p.write.Delete {
 			l.parked[key], l.unparkAt, l.stale = p, now.Add(parkedRetry), true
 			delete(l.pending, key)
 			l.failures, l.urgent = 0, true // the other writes need no backoff

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // What this node published in an earlier process comes with the first snapshot, or at any later time from an import or from a peer.
@@ -19,12 +20,12 @@ func (l *loop) resume(now time.Time) {
 }
 
 // recovered continues from a key of this node that this process did not write. The board has it already.
-func (l *loop) recovered(k nonce.Key, deleted bool, now time.Time) {
-	if k.Part == 0 || k.Part == nonce.PartDefinition || deleted && l.own[k.Job] == nil {
+func (l *loop) recovered(k board.Key, deleted bool, now time.Time) {
+	if k.Part == 0 || k.Part == board.PartDefinition || deleted && l.own[k.Job] == nil {
 		return
 	}
 	l.reload(k.Job, now)
-	if k.Part == nonce.PartLease {
+	if k.Part == board.PartLease {
 		l.recoverLease(k.Job, now)
 	}
 }
@@ -41,7 +42,7 @@ func (l *loop) reload(id nonce.JobID, now time.Time) {
 	o.loaded, o.thin, o.segments = now, false, nil
 	for _, n := range slices.Sorted(maps.Keys(segments)) {
 		for len(o.segments) <= n {
-			o.segments = append(o.segments, nonce.RangeSet{})
+			o.segments = append(o.segments, board.RangeSet{})
 		}
 		o.segments[n] = segments[n]
 	}
@@ -61,7 +62,7 @@ func (l *loop) recoverLease(id nonce.JobID, now time.Time) {
 	for _, done := range o.segments {
 		lost = lost.Subtract(done)
 	}
-	o.lease.Lost = first(lost, nonce.MaxLease)
+	o.lease.Lost = first(lost, board.MaxLease)
 	l.writeLease(id, o, true, now)
 	if !l.cfg.Enabled || l.leaving {
 		l.leave(id, now)
@@ -69,13 +70,13 @@ func (l *loop) recoverLease(id nonce.JobID, now time.Time) {
 }
 
 // first is the n lowest numbers of s.
-func first(s nonce.RangeSet, n int) nonce.RangeSet {
-	var out nonce.RangeSet
+func first(s board.RangeSet, n int) board.RangeSet {
+	var out board.RangeSet
 	for x := range s.Values() {
 		if n--; n < 0 {
 			break
 		}
-		out = out.Union(nonce.Single(x))
+		out = out.Union(board.Single(x))
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // wipe stops p, removes its keys and returns them as writes, sorted by key.
@@ -77,10 +78,10 @@ func TestAnUnfinishedJobContinuesFromKeysThatArriveAfterTheStart(t *testing.T) {
 
 // A merge decides each key by itself, so it can combine the results of one branch with the done cells of the other.
 func TestARevertedWorkerLosesNoResult(t *testing.T) {
-	for name, recovered := range map[string][]nonce.Part{
-		"all keys are recovered":            {nonce.PartLease, nonce.PartFound, nonce.PartDone},
-		"only the results are recovered":    {nonce.PartFound},
-		"only the done cells are recovered": {nonce.PartDone},
+	for name, recovered := range map[string][]board.Part{
+		"all keys are recovered":            {board.PartLease, board.PartFound, board.PartDone},
+		"only the results are recovered":    {board.PartFound},
+		"only the done cells are recovered": {board.PartDone},
 	} {
 		for _, beforeMerge := range []time.Duration{0, 10 * time.Second} {
 			t.Run(fmt.Sprint(name, "/", beforeMerge), func(t *testing.T) {
@@ -97,7 +98,7 @@ func TestARevertedWorkerLosesNoResult(t *testing.T) {
 					}
 					runFromSnapshot(time.Minute)
 					lost := slices.DeleteFunc(n.wipe(p), func(w Write) bool {
-						k, err := nonce.ParseKey(w.Key)
+						k, err := board.ParseKey(w.Key)
 						return err != nil || !slices.Contains(recovered, k.Part)
 					})
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // removalNotice is how long a submitter publishes that it has removed a job. That is long enough for a lost rumor to be repaired (guess).
@@ -34,7 +35,7 @@ func (p *Pool) Remove(ctx context.Context, id nonce.JobID) error {
 		}
 		l.dropOutcome(id, now)
 		l.ownOf(id).noticeUntil = now.Add(removalNotice)
-		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(nonce.Status{Declined: nonce.Removed}), true, now)
+		l.write(board.Key{Job: id, Part: board.PartStatus}, board.EncodeStatus(board.Status{Declined: nonce.Removed}), true, now)
 		return nil
 	})
 }
@@ -42,7 +43,7 @@ func (p *Pool) Remove(ctx context.Context, id nonce.JobID) error {
 // deleteDefinition withdraws a job that this node submitted, with the next commit.
 func (l *loop) deleteDefinition(id nonce.JobID, now time.Time) {
 	l.canceled[id] = true
-	l.enqueue(nonce.Key{Job: id, Part: nonce.PartDefinition}, nil, true, now)
+	l.enqueue(board.Key{Job: id, Part: board.PartDefinition}, nil, true, now)
 	l.stale = true
 }
 

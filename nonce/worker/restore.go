@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // Restored counts the jobs of a backup that other nodes submitted and that the network no longer knows.
@@ -33,7 +34,7 @@ func (p *Pool) Restore(ctx context.Context, saved []Change, dryRun bool) (Restor
 	}); err != nil {
 		return Restored{}, err
 	}
-	board, now := nonce.NewBoard(cfg.Kinds), time.Now()
+	board, now := board.NewBoard(cfg.Kinds), time.Now()
 	outdated := map[nonce.ID]bool{}
 	for _, c := range saved {
 		outdated[c.Owner] = c.Outdated

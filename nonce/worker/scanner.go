@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // maxCellShares limits the shares reported for one cell, so that they always fit in a segment. 16 are expected.
@@ -74,7 +75,7 @@ func newScanner(total *meter) *scanner {
 }
 
 // add puts a cell at the end of its job's queue.
-func (s *scanner) add(of *search, cell nonce.Cell) {
+func (s *scanner) add(of *search, cell board.Cell) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	of.lane.pass = max(of.lane.pass, s.clock) // a job earns no credit while it has no cells

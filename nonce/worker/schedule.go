@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // A worker holds cells of several jobs at once, and its threads alternate between them by stride scheduling (Waldspurger and Weihl
@@ -79,7 +80,7 @@ func (l *loop) announceLoad(weights map[nonce.JobID]int, now time.Time) {
 	}
 	for id, weight := range weights {
 		o := l.own[id]
-		if load := min((total-1)/weight, nonce.MaxLoad); o != nil && load > o.lease.Load {
+		if load := min((total-1)/weight, board.MaxLoad); o != nil && load > o.lease.Load {
 			o.lease.Load = load
 			l.writeLease(id, o, false, now)
 		}
@@ -95,6 +96,6 @@ func (l *loop) batch(id nonce.JobID, def *nonce.Job, workers int, now time.Time)
 		rate = cmp.Or(o.meter.rate(now), rate)
 		held = o.lease.Cells.Len()
 	}
-	cells := nonce.Cadence(workers).Seconds() / 2 * rate / float64(min(def.Cell, def.Range.Len()))
-	return int(min(max(math.Ceil(cells), 1), float64(nonce.MaxLease-held)))
+	cells := board.Cadence(workers).Seconds() / 2 * rate / float64(min(def.Cell, def.Range.Len()))
+	return int(min(max(math.Ceil(cells), 1), float64(board.MaxLease-held)))
 }

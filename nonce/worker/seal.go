@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/nacl/box"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // sealNonce is the size of the random number with which a sealed text begins.
@@ -57,7 +58,7 @@ func (c *Config) seal(f nonce.Failure, submitter nonce.ID) nonce.Failure {
 	}
 	var random [sealNonce]byte
 	rand.Read(random[:])
-	f.Sealed = string(box.SealAfterPrecomputation(random[:], []byte(nonce.StderrTail(text)), &random, key))
+	f.Sealed = string(box.SealAfterPrecomputation(random[:], []byte(board.StderrTail(text)), &random, key))
 	return f
 }
 
@@ -82,6 +83,6 @@ func (c *Config) opener(submitter nonce.ID) func(sealed string, worker nonce.ID)
 		}
 		b := []byte(sealed)
 		text, _ := box.OpenAfterPrecomputation(nil, b[sealNonce:], (*[sealNonce]byte)(b), keys[peer])
-		return nonce.StderrTail(string(text))
+		return board.StderrTail(string(text))
 	}
 }

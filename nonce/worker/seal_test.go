@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // testKeys has a key for each first byte of an ID, so that peers are ordered by their numbers.
@@ -78,7 +79,7 @@ func TestOnlyTheWorkerAndTheSubmitterReadStandardError(t *testing.T) {
 		id := await(t, submitter, submit(t, submitter, b.Job)).ID
 		check := func() {
 			synctest.Wait()
-			for p, want := range map[*peer]string{worker: nonce.StderrTail(stderr), submitter: nonce.StderrTail(stderr), other: ""} {
+			for p, want := range map[*peer]string{worker: board.StderrTail(stderr), submitter: board.StderrTail(stderr), other: ""} {
 				exec, failure := progressOf(t, p, id).Exec, outputsOf(t, p, id)[0].Failure
 				require.Equal(t, []any{3, want, 3, want}, []any{exec.ExitStatus, exec.Stderr, failure.ExitStatus, failure.Stderr})
 				for _, key := range n.keys(p.cfg.Self) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 const (
@@ -65,7 +66,7 @@ func (l *loop) seriesOf(id nonce.JobID) *series {
 }
 
 // followSeries is called after the board has accepted a value of owner.
-func (l *loop) followSeries(owner nonce.ID, change nonce.Change, value []byte, now time.Time) {
+func (l *loop) followSeries(owner nonce.ID, change board.Change, value []byte, now time.Time) {
 	def, submitter, _ := l.board.Job(change.Job)
 	if !def.Attached || value == nil {
 		return
@@ -74,16 +75,16 @@ func (l *loop) followSeries(owner nonce.ID, change nonce.Change, value []byte, n
 		l.series[submitter] = &series{rates: make(map[nonce.ID]reportedRate)}
 	}
 	switch s := l.series[submitter]; change.Part {
-	case nonce.PartDefinition:
+	case board.PartDefinition:
 		s.note, s.active = def.Note, now
 		if submitter == l.cfg.Self || l.cfg.Trusted(submitter) {
 			l.planAt, l.assignAt, l.quietUntil = time.Time{}, time.Time{}, now.Add(quietStart)
 		}
-	case nonce.PartLease:
-		if lease, _ := nonce.DecodeLease(value); lease.Rate > 0 {
+	case board.PartLease:
+		if lease, _ := board.DecodeLease(value); lease.Rate > 0 {
 			s.rates[owner] = reportedRate{float64(lease.Rate), now}
 		}
-	case nonce.PartFound:
+	case board.PartFound:
 		l.wakeCollectors(now)
 	}
 }
@@ -115,7 +116,7 @@ func (o *outbox) quietEnd() time.Time {
 			end = o.resultAt
 		}
 	}
-	return o.since.Add(min(end.Sub(o.since), 2*nonce.Cadence(o.participants)))
+	return o.since.Add(min(end.Sub(o.since), 2*board.Cadence(o.participants)))
 }
 
 // maintainSeries samples the rates, and forgets the series that have ended and the workers that have gone.

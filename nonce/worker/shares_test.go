@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // hashKind is work with shares whose nonces take 5 ms each. A lazy worker skips every second cell that it is given.
@@ -180,7 +181,7 @@ func TestSharesOfTheLargestProvableJobFitOneWorker(t *testing.T) {
 		}
 		l.finish(id, o, cell, shares, now)
 	}
-	require.Len(t, o.segments, nonce.MaxSegments/32)
+	require.Len(t, o.segments, board.MaxSegments/32)
 
 	job.Cell--
 	id, _ = l.define(t, job, now)
@@ -257,6 +258,6 @@ func TestWorkerReportsUntrustedSubmitter(t *testing.T) {
 		n.start(t, 2)
 		require.Equal(t, nonce.Done, await(t, client, id).State)
 		settle(time.Second)
-		require.False(t, slices.Contains(n.keys(w.cfg.Self), nonce.Key{Job: id, Part: nonce.PartStatus}.String()))
+		require.False(t, slices.Contains(n.keys(w.cfg.Self), board.Key{Job: id, Part: board.PartStatus}.String()))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 const (
@@ -56,11 +57,11 @@ func (l *loop) held(id nonce.JobID) *nonce.Cause {
 
 // changeStatus runs change on the loop and, unless it fails, waits until this node's status of the job is committed.
 func (p *Pool) changeStatus(ctx context.Context, id nonce.JobID, change func(*loop, time.Time) error) error {
-	return p.change(ctx, nonce.Key{Job: id, Part: nonce.PartStatus}, change)
+	return p.change(ctx, board.Key{Job: id, Part: board.PartStatus}, change)
 }
 
 // change runs change on the loop and, unless it fails, waits until this node's key k is committed.
-func (p *Pool) change(ctx context.Context, k nonce.Key, change func(*loop, time.Time) error) error {
+func (p *Pool) change(ctx context.Context, k board.Key, change func(*loop, time.Time) error) error {
 	var refusal error
 	committed := make(chan error, 1)
 	err := p.do(ctx, false, func(l *loop) {
@@ -128,16 +129,16 @@ func (l *loop) answer(id nonce.JobID, now time.Time) {
 		l.leave(id, now)
 	}
 	old, has := l.board.Status(id, l.cfg.Self)
-	status := nonce.Status{Declined: cause, Journal: cause == "" && l.isProgram(id)}
+	status := board.Status{Declined: cause, Journal: cause == "" && l.isProgram(id)}
 	byOperator := o != nil && o.held != ""
 	switch {
 	case !byOperator && (!l.cfg.Enabled || l.leaving), cause == "" && l.board.ShareProblem(id) == nil && !l.isProgram(id):
-		l.unsay(id, nonce.PartStatus, now)
+		l.unsay(id, board.PartStatus, now)
 	case has && old == status:
-	case o == nil && (len(l.own) >= nonce.MaxWorkerJobs/2 || cause == nonce.Untrusted && !l.mayAnswerUntrusted(now)):
+	case o == nil && (len(l.own) >= board.MaxWorkerJobs/2 || cause == nonce.Untrusted && !l.mayAnswerUntrusted(now)):
 	default:
 		l.ownOf(id)
-		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(status), true, now)
+		l.write(board.Key{Job: id, Part: board.PartStatus}, board.EncodeStatus(status), true, now)
 	}
 }
 
@@ -155,8 +156,8 @@ func (l *loop) mayAnswerUntrusted(now time.Time) bool {
 }
 
 // unsay deletes this node's status or waiver of a job, if it has published one.
-func (l *loop) unsay(id nonce.JobID, part nonce.Part, now time.Time) {
-	if k := (nonce.Key{Job: id, Part: part}); l.own[id] != nil && l.board.Has(l.cfg.Self, k) {
+func (l *loop) unsay(id nonce.JobID, part board.Part, now time.Time) {
+	if k := (board.Key{Job: id, Part: part}); l.own[id] != nil && l.board.Has(l.cfg.Self, k) {
 		l.write(k, nil, true, now)
 	}
 }
@@ -167,7 +168,7 @@ func (l *loop) waive(id nonce.JobID, workers []nonce.Worker, now time.Time) {
 	if len(want) == 0 {
 		if o := l.own[id]; o != nil {
 			o.stuck = time.Time{}
-			l.unsay(id, nonce.PartWaiver, now)
+			l.unsay(id, board.PartWaiver, now)
 		}
 		return
 	}
@@ -177,7 +178,7 @@ func (l *loop) waive(id nonce.JobID, workers []nonce.Worker, now time.Time) {
 	}
 	if now.Sub(o.stuck) >= waiveAfter && !slices.Equal(want, have) {
 		l.log.Warn("no worker can confirm the cells that lack shares; accepting them without proof", "job", id, "workers", len(want))
-		l.write(nonce.Key{Job: id, Part: nonce.PartWaiver}, nonce.EncodeWaiver(want), true, now)
+		l.write(board.Key{Job: id, Part: board.PartWaiver}, board.EncodeWaiver(want), true, now)
 	}
 }
 

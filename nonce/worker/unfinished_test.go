@@ -12,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 // requireSearchedOrLeft checks that the progress and the outputs of an unfinished job account for every number, and returns those that
 // are left.
-func requireSearchedOrLeft(t *testing.T, p *peer, id nonce.JobID) nonce.RangeSet {
+func requireSearchedOrLeft(t *testing.T, p *peer, id nonce.JobID) board.RangeSet {
 	t.Helper()
 	var listed []nonce.Range
 	for _, o := range outputsOf(t, p, id) {
@@ -24,7 +25,7 @@ func requireSearchedOrLeft(t *testing.T, p *peer, id nonce.JobID) nonce.RangeSet
 			listed = append(listed, o.Range)
 		}
 	}
-	job, left := progressOf(t, p, id), nonce.NewRangeSet(listed...)
+	job, left := progressOf(t, p, id), board.NewRangeSet(listed...)
 	require.Equal(t, job.Total, job.Done+left.Len())
 	require.Equal(t, left.Len()/job.Cell, job.LeftCells)
 	if !job.Exec.HasList() {

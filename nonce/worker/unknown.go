@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
 
 func (l *loop) lacksKind(id nonce.JobID) bool {
@@ -21,7 +22,7 @@ func (l *loop) declineUnknown(now time.Time) {
 		_, _, _, _, ended := l.board.Said(id, job.Submitter)
 		switch {
 		case ended, l.board.OutcomeStatus(id, job.Submitter).Pages > 0:
-			l.unsay(id, nonce.PartStatus, now)
+			l.unsay(id, board.PartStatus, now)
 			if o := l.own[id]; o != nil && o.loaded.IsZero() {
 				delete(l.own, id) // the answer was its only record
 			}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -30,12 +31,10 @@ func jobs(e *enemy) turn {
 
 // job returns the mutations that define a search without results, and a lease on it.
 func (o *owner) job() []gossipstate.Mutation {
-	job := nonce.Job{
-		Kind: sha256d.Kind{}.Name(), Payload: make([]byte, 76), Range: nonce.Range{End: 16}, Target: nonce.Target{31: 1}, Stop: nonce.All, Cell: 1,
-		Submitted: time.Now(),
-	}
-	copy(job.Payload, binary8(rand.Uint64()))
-	definition := nonce.EncodeJob(&job)
+	payload := make([]byte, 76)
+	copy(payload, binary8(rand.Uint64()))
+	definition := fmt.Appendf(nil, `{"kind":%q,"payload":"%x","range":"0:16","target":%q,"stop":"all","cell":"1","submitted":"%d"}`,
+		sha256d.Kind{}.Name(), payload, nonce.Target{31: 1}, time.Now().UnixMilli())
 	key := nonce.Prefix + nonce.NewJobID(nonce.ID(o.id), definition).String()
-	return []gossipstate.Mutation{set(key, definition), set(key+"/lease", nonce.EncodeLease(nonce.Lease{Cells: nonce.Single(1)}))}
+	return []gossipstate.Mutation{set(key, definition), set(key+"/lease", []byte(`{"cells":"1"}`))}
 }

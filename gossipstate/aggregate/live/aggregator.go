@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -71,7 +72,7 @@ type Aggregator struct {
 	mu      sync.Mutex
 	entries map[peer.ID]entry
 	own     []aggregate.Gauge // including changes that are not yet published
-	sum     aggregate.PushSum
+	sum     estimate.PushSum
 	stats   Stats
 }
 
@@ -141,7 +142,7 @@ func (a *Aggregator) update(o layer.Owner) {
 	if len(o.Values) == 0 || o.Values[0].Key != aggregate.Key { // the values are sorted, so longer keys come later
 		return
 	}
-	gauges, err := aggregate.DecodeEntry(o.Values[0].Value)
+	gauges, err := estimate.DecodeEntry(o.Values[0].Value)
 	if err != nil && o.Values[0].Version != old.version {
 		a.stats.MalformedEntries++
 	}

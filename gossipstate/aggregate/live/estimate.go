@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 )
 
 // viewRounds is the number of rounds after which the members are read again, so that no mass is sent to a silent one for long.
@@ -29,7 +30,7 @@ func (a *Aggregator) estimate(ctx context.Context) error {
 			if err := a.runRounds(ctx); err != nil {
 				return err
 			}
-			again = time.After(viewRounds * aggregate.RoundInterval) // a dead reporter may return without changing its entry
+			again = time.After(viewRounds * estimate.RoundInterval) // a dead reporter may return without changing its entry
 		}
 		select {
 		case <-ctx.Done():
@@ -55,13 +56,13 @@ func (a *Aggregator) anyDeclaration() bool {
 // estimatedNames returns the names to estimate. If members have concurrently declared too many, all nodes choose the same ones.
 func (v view) estimatedNames() []string {
 	names := slices.Sorted(maps.Keys(v.names(true)))
-	return names[:min(len(names), aggregate.MaxEstimated)]
+	return names[:min(len(names), estimate.MaxEstimated)]
 }
 
 // runRounds takes part in push-sum until no live member reports an estimated gauge.
 func (a *Aggregator) runRounds(ctx context.Context) error {
 	var links *links
-	ticker := time.NewTicker(aggregate.RoundInterval)
+	ticker := time.NewTicker(estimate.RoundInterval)
 	defer ticker.Stop()
 	for {
 		v, err := a.view(ctx)
@@ -91,14 +92,14 @@ func (a *Aggregator) runRounds(ctx context.Context) error {
 	}
 }
 
-func (a *Aggregator) tick(names []string) aggregate.Message {
+func (a *Aggregator) tick(names []string) estimate.Message {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	values := slices.DeleteFunc(slices.Clone(a.own), func(g aggregate.Gauge) bool { return !g.Estimated || !slices.Contains(names, g.Name) })
 	return a.sum.Tick(time.Now(), values)
 }
 
-func (a *Aggregator) unsent(m aggregate.Message) {
+func (a *Aggregator) unsent(m estimate.Message) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.sum.Return(m)
@@ -106,7 +107,7 @@ func (a *Aggregator) unsent(m aggregate.Message) {
 
 // receive decodes and adds a peer's message.
 func (a *Aggregator) receive(encoded []byte) error {
-	m, err := aggregate.DecodeMessage(encoded)
+	m, err := estimate.DecodeMessage(encoded)
 	if err != nil {
 		return err
 	}
@@ -118,5 +119,5 @@ func (a *Aggregator) receive(encoded []byte) error {
 func (a *Aggregator) forgetEstimates() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.sum = aggregate.PushSum{}
+	a.sum = estimate.PushSum{}
 }

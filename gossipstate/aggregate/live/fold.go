@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 )
 
@@ -74,7 +75,7 @@ func (a *Aggregator) Fold(ctx context.Context, name string, f Filter) (Result, e
 	var r Result
 	switch {
 	case !f.Estimate && (exact > 0 || estimated == 0):
-		r = exactResult(v.members, name, f, aggregate.Interval(v.reporters()))
+		r = exactResult(v.members, name, f, estimate.Interval(v.reporters()))
 	case len(f.Tags)+len(f.HasTags) > 0 || f.By != "":
 		return Result{}, fmt.Errorf("%w: the estimate of %q covers all its reporters and cannot be filtered or grouped by tag", aggregate.ErrInvalid, name)
 	default:
@@ -99,7 +100,7 @@ func exactResult(members []aggregate.Member, name string, f Filter, interval tim
 }
 
 func (a *Aggregator) estimatedResult(name string, count int) Result {
-	r := Result{Name: name, Estimated: true, Interval: aggregate.EpochRounds * aggregate.RoundInterval,
+	r := Result{Name: name, Estimated: true, Interval: estimate.EpochRounds * estimate.RoundInterval,
 		Count: count}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -126,7 +127,7 @@ func (a *Aggregator) List(ctx context.Context) ([]Result, error) {
 		}
 	}
 	var results []Result
-	estimated, interval := v.names(true), aggregate.Interval(v.reporters())
+	estimated, interval := v.names(true), estimate.Interval(v.reporters())
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		for _, r := range []Result{exactResult(byName[name], name, Filter{}, interval), a.estimatedResult(name, estimated[name])} {
 			if r.Reporters = len(byName[name]); r.Count > 0 {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 )
 
 // Limits of the streams. All are guesses.
@@ -44,7 +45,7 @@ type links struct {
 
 // link is the sending side of the stream to one peer.
 type link struct {
-	messages chan aggregate.Message // unbuffered: a message is accepted only while the stream is open and idle
+	messages chan estimate.Message // unbuffered: a message is accepted only while the stream is open and idle
 	cancel   context.CancelFunc
 }
 
@@ -83,7 +84,7 @@ func (l *links) update(ctx context.Context, alive map[peer.ID]bool) {
 		}
 		if wanted[p] = true; l.out[p] == nil {
 			ctx, cancel := context.WithCancel(ctx)
-			out := &link{make(chan aggregate.Message), cancel}
+			out := &link{make(chan estimate.Message), cancel}
 			l.out[p] = out
 			l.running.Go(func() { l.maintain(ctx, p, out.messages) })
 		}
@@ -97,7 +98,7 @@ func (l *links) update(ctx context.Context, alive map[peer.ID]bool) {
 }
 
 // send hands m to the next peer whose stream is ready, and reports whether there was one. It does not block.
-func (l *links) send(m aggregate.Message) bool {
+func (l *links) send(m estimate.Message) bool {
 	for range len(l.turns) + len(l.out) {
 		if len(l.turns) == 0 {
 			l.turns = slices.Collect(maps.Keys(l.out))
@@ -117,7 +118,7 @@ func (l *links) send(m aggregate.Message) bool {
 }
 
 // maintain writes messages to p until ctx ends, and replaces a stream that has failed.
-func (l *links) maintain(ctx context.Context, p peer.ID, messages <-chan aggregate.Message) {
+func (l *links) maintain(ctx context.Context, p peer.ID, messages <-chan estimate.Message) {
 	for ctx.Err() == nil {
 		opening, cancel := context.WithTimeout(network.WithNoDial(ctx, "push-sum"), ioTimeout)
 		s, err := l.a.replica.Stream(opening, p, l.protocol)
@@ -133,7 +134,7 @@ func (l *links) maintain(ctx context.Context, p peer.ID, messages <-chan aggrega
 }
 
 // write sends messages on s until that fails or ctx ends, and then resets s.
-func (l *links) write(ctx context.Context, s network.Stream, messages <-chan aggregate.Message) {
+func (l *links) write(ctx context.Context, s network.Stream, messages <-chan estimate.Message) {
 	defer s.Reset()
 	defer context.AfterFunc(ctx, func() { _ = s.Reset() })() // interrupts a blocked write
 	// libp2p negotiates the protocol with the first write. The peer would give up waiting for that if its turn came late.
@@ -177,7 +178,7 @@ func (l *links) serve(s network.Stream) {
 			err = l.a.receive(body)
 		}
 		if err != nil {
-			if errors.Is(err, aggregate.ErrMalformed) {
+			if errors.Is(err, estimate.ErrMalformed) {
 				l.a.count(&l.a.stats.MalformedMessages)
 			}
 			return
@@ -191,8 +192,8 @@ func readFrame(r io.Reader) ([]byte, error) {
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return nil, err
 	}
-	if size > aggregate.MaxMessage {
-		return nil, aggregate.ErrMalformed
+	if size > estimate.MaxMessage {
+		return nil, estimate.ErrMalformed
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(r, body)

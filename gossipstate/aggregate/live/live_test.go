@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -199,7 +200,7 @@ func TestRefusedChangesHaveNoEffect(t *testing.T) {
 		refuses(m, aggregate.ErrInvalid, "x", math.Inf(1), Options{})
 		refuses(m, aggregate.ErrInvalid, aggregate.Members, 1, Options{})
 		refuses(m, aggregate.ErrInvalid, "x", 1, Options{TTL: time.Millisecond})
-		for i := range aggregate.MaxEstimated {
+		for i := range estimate.MaxEstimated {
 			m.set(fmt.Sprint(i), 1, Options{Estimate: true})
 		}
 		refuses(m, aggregate.ErrTooMany, "x", 1, Options{Estimate: true})

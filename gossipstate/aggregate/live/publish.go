@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -45,7 +46,7 @@ func (a *Aggregator) Set(ctx context.Context, name string, value float64, o Opti
 	case o.Estimate && (!a.estimates || a.replica.OpenedByMember()):
 		return 0, ErrNoEstimates
 	}
-	return a.submit(ctx, change{edit: func(ctx context.Context, r aggregate.Reporter) (aggregate.Reporter, error) {
+	return a.submit(ctx, change{edit: func(ctx context.Context, r estimate.Reporter) (estimate.Reporter, error) {
 		if err := a.admit(ctx, g); err != nil {
 			return r, err
 		}
@@ -68,8 +69,8 @@ func (a *Aggregator) admit(ctx context.Context, g aggregate.Gauge) error {
 	if err != nil {
 		return err
 	}
-	if names := v.names(true); names[g.Name] == 0 && len(names) >= aggregate.MaxEstimated {
-		return fmt.Errorf("%w: the network already estimates %d names, and the limit is %d", aggregate.ErrTooMany, len(names), aggregate.MaxEstimated)
+	if names := v.names(true); names[g.Name] == 0 && len(names) >= estimate.MaxEstimated {
+		return fmt.Errorf("%w: the network already estimates %d names, and the limit is %d", aggregate.ErrTooMany, len(names), estimate.MaxEstimated)
 	}
 	return nil
 }
@@ -79,7 +80,7 @@ func (a *Aggregator) Delete(ctx context.Context, name string) (delay time.Durati
 	if err := (aggregate.Gauge{Name: name}).Validate(); err != nil {
 		return 0, err
 	}
-	return a.submit(ctx, change{edit: func(_ context.Context, r aggregate.Reporter) (aggregate.Reporter, error) {
+	return a.submit(ctx, change{edit: func(_ context.Context, r estimate.Reporter) (estimate.Reporter, error) {
 		r, found := r.Delete(name)
 		if !found {
 			return r, fmt.Errorf("gauge %q: %w", name, replica.ErrNotFound)
@@ -104,8 +105,8 @@ func (a *Aggregator) Gauges(ctx context.Context) ([]aggregate.Gauge, error) {
 
 // change is a request to the goroutine of publish. The zero value only handles what is due.
 type change struct {
-	edit  func(context.Context, aggregate.Reporter) (aggregate.Reporter, error) // may be nil
-	flush bool                                                                  // publish even if that is not due
+	edit  func(context.Context, estimate.Reporter) (estimate.Reporter, error) // may be nil
+	flush bool                                                                // publish even if that is not due
 	done  chan outcome
 }
 
@@ -137,7 +138,7 @@ func (a *Aggregator) publish(ctx context.Context, followed <-chan struct{}) erro
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	var r aggregate.Reporter
+	var r estimate.Reporter
 	if err := a.refresh(ctx, &r); err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (a *Aggregator) clockIsAhead() bool {
 }
 
 // refresh brings r up to date with the stored entry and the clock.
-func (a *Aggregator) refresh(ctx context.Context, r *aggregate.Reporter) error {
+func (a *Aggregator) refresh(ctx context.Context, r *estimate.Reporter) error {
 	stored, err := a.topic.Get(ctx, aggregate.Key, a.self)
 	if err != nil && !errors.Is(err, replica.ErrNotFound) {
 		return err
@@ -193,7 +194,7 @@ func (c countdowns) start(name string, end time.Time) uint64 {
 }
 
 // expire returns r without the gauges whose countdown has ended.
-func (c countdowns) expire(r aggregate.Reporter, now time.Time) aggregate.Reporter {
+func (c countdowns) expire(r estimate.Reporter, now time.Time) estimate.Reporter {
 	own := aggregate.Member{Gauges: r.Gauges()}
 	for name, end := range c {
 		switch g, _ := own.Gauge(name); {
@@ -207,7 +208,7 @@ func (c countdowns) expire(r aggregate.Reporter, now time.Time) aggregate.Report
 }
 
 // apply carries out c and returns the time until the next publication, or 0 if none is pending. After an error, r does not include c.
-func (a *Aggregator) apply(ctx context.Context, r *aggregate.Reporter, c change) (delay time.Duration, err error) {
+func (a *Aggregator) apply(ctx context.Context, r *estimate.Reporter, c change) (delay time.Duration, err error) {
 	if err := a.refresh(ctx, r); err != nil {
 		return 0, err
 	}
@@ -229,7 +230,7 @@ func (a *Aggregator) apply(ctx context.Context, r *aggregate.Reporter, c change)
 	return delay, nil
 }
 
-func (a *Aggregator) write(ctx context.Context, r aggregate.Reporter) (aggregate.Reporter, error) {
+func (a *Aggregator) write(ctx context.Context, r estimate.Reporter) (estimate.Reporter, error) {
 	v, err := a.view(ctx)
 	if err != nil {
 		return r, err
@@ -244,7 +245,7 @@ func (a *Aggregator) write(ctx context.Context, r aggregate.Reporter) (aggregate
 }
 
 // keep replaces r and shows its gauges to the other goroutines.
-func (a *Aggregator) keep(r *aggregate.Reporter, next aggregate.Reporter) {
+func (a *Aggregator) keep(r *estimate.Reporter, next estimate.Reporter) {
 	*r = next
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
+	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 )
 
 func TestCountdownEndsOnlyTheGaugeForWhichItWasStarted(t *testing.T) {
 	c, end := countdowns{}, time.Now().Add(time.Minute)
-	var r aggregate.Reporter
+	var r estimate.Reporter
 	c.start("permanent", end)
 	for _, g := range []aggregate.Gauge{{Name: "permanent"}, {Name: "temporary", Expires: c.start("temporary", end)}} {
 		var err error

@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -91,9 +92,9 @@ type Broadcaster struct {
 	replica *replica.Replica
 	topic   *replica.Topic
 	self    gossipstate.ID
-	writer  *broadcast.Writer // used only by the goroutine of write
+	writer  *eventlog.Writer // used only by the goroutine of write
 	queue   sendQueue
-	lacking map[broadcast.ID]time.Time // since when known events are expected; used only by confirmDepartures
+	lacking map[eventlog.ID]time.Time // since when known events are expected; used only by confirmDepartures
 
 	loaded  chan struct{} // closed when the logs hold the replica's state
 	stopped chan struct{} // closed when Run returns
@@ -102,9 +103,9 @@ type Broadcaster struct {
 	checkNow chan struct{} // holds a token if an author may have departed, or a report has changed
 
 	mu       sync.Mutex
-	logs     *broadcast.Logs
-	node     *broadcast.Sequencer // delivers to the node itself, which defines the present and the causes; nil until loaded
-	frontier broadcast.Frontier
+	logs     *eventlog.Logs
+	node     *eventlog.Sequencer // delivers to the node itself, which defines the present and the causes; nil until loaded
+	frontier eventlog.Frontier
 	changed  chan struct{} // closed and replaced when the logs change
 	stats    Stats
 	reports  map[gossipstate.ID]Cursor // of departures, by the node that published them
@@ -126,11 +127,11 @@ func New(r *replica.Replica, cfg Config) (*Broadcaster, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	b := &Broadcaster{
 		cfg: cfg, storeNow: make(chan struct{}, 1), checkNow: make(chan struct{}, 1), reports: map[gossipstate.ID]Cursor{},
-		replica: r, topic: topic, self: from[0], writer: broadcast.NewWriter(cfg.Retention), queue: sendQueue{wake: make(chan struct{}, 1)},
-		loaded: make(chan struct{}), stopped: make(chan struct{}), logs: broadcast.NewLogs(), changed: make(chan struct{}),
+		replica: r, topic: topic, self: from[0], writer: eventlog.NewWriter(cfg.Retention), queue: sendQueue{wake: make(chan struct{}, 1)},
+		loaded: make(chan struct{}), stopped: make(chan struct{}), logs: eventlog.NewLogs(), changed: make(chan struct{}),
 	}
 	if len(cfg.From) > 0 {
-		b.logs = broadcast.NewLogs(from...)
+		b.logs = eventlog.NewLogs(from...)
 	}
 	return b, nil
 }
@@ -207,7 +208,7 @@ func (b *Broadcaster) load(ctx context.Context, stored map[peer.ID]bool, owners 
 	b.confirmDepartures(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.node = broadcast.NewSequencer(b.logs, b.logs.Oldest())
+	b.node = eventlog.NewSequencer(b.logs, b.logs.Oldest())
 	close(b.loaded)
 	b.wakeSubscribers()
 }
@@ -246,10 +247,10 @@ func (b *Broadcaster) wakeSubscribers() {
 	b.changed = make(chan struct{})
 }
 
-func valuesOf(entries []replica.Value) []broadcast.Value {
-	values := make([]broadcast.Value, len(entries))
+func valuesOf(entries []replica.Value) []eventlog.Value {
+	values := make([]eventlog.Value, len(entries))
 	for i := range entries {
-		values[i] = broadcast.Value{Key: entries[i].Key, Data: entries[i].Value}
+		values[i] = eventlog.Value{Key: entries[i].Key, Data: entries[i].Value}
 	}
 	return values
 }

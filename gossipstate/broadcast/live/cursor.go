@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -51,13 +52,13 @@ func ParseID(s string) (ID, error) {
 	return ID{author, gossipstate.Generation(generation), seq}, nil
 }
 
-func (id ID) position() broadcast.Position {
-	return broadcast.Position{Generation: id.Generation, Seq: id.Seq}
+func (id ID) position() eventlog.Position {
+	return eventlog.Position{Generation: id.Generation, Seq: id.Seq}
 }
 
-func idOf(id broadcast.ID) ID { return ID{replica.PeerOf(id.Author), id.Generation, id.Seq} }
+func idOf(id eventlog.ID) ID { return ID{replica.PeerOf(id.Author), id.Generation, id.Seq} }
 
-func idsOf(ids []broadcast.ID) []ID {
+func idsOf(ids []eventlog.ID) []ID {
 	var out []ID
 	for _, id := range ids {
 		out = append(out, idOf(id))
@@ -91,17 +92,17 @@ func (b *Broadcaster) Advance(ctx context.Context, c Cursor, ids ...ID) (Cursor,
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var moves []broadcast.ID
+	var moves []eventlog.ID
 	for _, id := range ids {
 		author, err := replica.OwnerOf(id.Author)
 		to, last := id.position(), b.logs.Last(author)
 		switch {
-		case err != nil || last == broadcast.Position{}:
+		case err != nil || last == eventlog.Position{}:
 		case last.Compare(to) < 0:
 			return Cursor{}, fmt.Errorf("%s: %w", id, ErrUnknownID)
 		default:
-			moves = append(moves, broadcast.ID{Author: author, Position: to})
+			moves = append(moves, eventlog.ID{Author: author, Position: to})
 		}
 	}
-	return broadcast.NewSequencer(b.logs, c.Advance(moves...)).Cursor(), nil
+	return eventlog.NewSequencer(b.logs, c.Advance(moves...)).Cursor(), nil
 }

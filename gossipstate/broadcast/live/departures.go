@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -44,7 +45,7 @@ func (b *Broadcaster) readReport(owner gossipstate.ID, values []replica.Value) {
 		delete(b.reports, owner)
 	}
 	for _, id := range report.Positions() {
-		b.logs.Recall(broadcast.Trace{ID: id})
+		b.logs.Recall(eventlog.Trace{ID: id})
 	}
 	wait.Signal(b.checkNow)
 }
@@ -67,12 +68,12 @@ func (b *Broadcaster) watchDepartures(ctx context.Context) {
 // confirmDepartures gives up on the known events that the logs lack, if their author is no longer a member or may no longer send, or if
 // the neighbours have not had them either for a while. It reports whether any events are still expected.
 func (b *Broadcaster) confirmDepartures(ctx context.Context) (waiting bool) {
-	arrived := func(t broadcast.Trace) bool { return b.logs.Last(t.Author).Compare(t.Position) >= 0 }
+	arrived := func(t eventlog.Trace) bool { return b.logs.Last(t.Author).Compare(t.Position) >= 0 }
 	b.mu.Lock()
 	expected := slices.DeleteFunc(b.logs.Traces(), arrived)
 	b.mu.Unlock()
 	lacking := b.lacking
-	b.lacking = map[broadcast.ID]time.Time{}
+	b.lacking = map[eventlog.ID]time.Time{}
 	if len(expected) == 0 {
 		return false
 	}
@@ -92,7 +93,7 @@ func (b *Broadcaster) confirmDepartures(ctx context.Context) (waiting bool) {
 	defer b.mu.Unlock()
 	for _, t := range slices.DeleteFunc(expected, arrived) {
 		b.lacking[t.ID] = cmp.Or(lacking[t.ID], now)
-		overdue := now.Sub(b.lacking[t.ID]) >= broadcast.CauseTimeout && 2*agree > of
+		overdue := now.Sub(b.lacking[t.ID]) >= eventlog.CauseTimeout && 2*agree > of
 		if present[replica.PeerOf(t.Author)] && !overdue {
 			waiting = true
 			continue
@@ -133,7 +134,7 @@ func (b *Broadcaster) nextReport() (report Cursor, due bool) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var ids []broadcast.ID
+	var ids []eventlog.ID
 	for i, t := range b.logs.Traces() {
 		if i == maxReported || t.Departed.IsZero() {
 			break

@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -59,7 +60,7 @@ func TestAnEventWaitsForALostCauseUntilTheTimeout(t *testing.T) {
 		e := take(t, late, live.SubscribeOptions{After: &live.Cursor{}}, 1)[0].Event
 		require.Equal(t, reply, e.ID)
 		require.Equal(t, []live.ID{question}, e.Missing)
-		require.GreaterOrEqual(t, time.Since(began), broadcast.CauseTimeout)
+		require.GreaterOrEqual(t, time.Since(began), eventlog.CauseTimeout)
 		require.EqualValues(t, 1, late.Stats().Missing)
 	})
 }

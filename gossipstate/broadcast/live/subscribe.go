@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 )
 
 // readBatch bounds the events that are sequenced while the lock is held.
@@ -24,7 +25,7 @@ type Event struct {
 	Time    time.Time // by the author's clock
 	Payload []byte
 	Causes  []ID // the events that it directly depends on; none for a FIFO event
-	// Missing lists the causes that may not have been delivered before this event: they did not arrive within broadcast.CauseTimeout, or
+	// Missing lists the causes that may not have been delivered before this event: they did not arrive within eventlog.CauseTimeout, or
 	// their author has lost them.
 	Missing []ID
 	// Tags selects the members that should act on the event. Subscribers get it on every member.
@@ -49,7 +50,7 @@ type Delivery struct {
 	At ID
 
 	base  Cursor
-	moves []broadcast.ID // since base
+	moves []eventlog.ID // since base
 }
 
 // Cursor returns the position after this delivery, for SubscribeOptions.After. It takes time in proportion to the number of authors.
@@ -107,7 +108,7 @@ func (b *Broadcaster) Subscribe(ctx context.Context, o SubscribeOptions) iter.Se
 			return
 		}
 		b.mu.Lock()
-		sequencer := broadcast.NewSequencer(b.logs, cursor)
+		sequencer := eventlog.NewSequencer(b.logs, cursor)
 		b.stats.Subscribers++
 		b.mu.Unlock()
 		defer func() {
@@ -133,7 +134,7 @@ func (b *Broadcaster) Subscribe(ctx context.Context, o SubscribeOptions) iter.Se
 }
 
 // read blocks until the sequencer has deliveries, and returns them with the cursor after them.
-func (b *Broadcaster) read(ctx context.Context, s *broadcast.Sequencer) ([]broadcast.Delivery, Cursor, error) {
+func (b *Broadcaster) read(ctx context.Context, s *eventlog.Sequencer) ([]eventlog.Delivery, Cursor, error) {
 	for {
 		if err := b.ended(ctx); err != nil {
 			return nil, Cursor{}, err
@@ -162,8 +163,8 @@ func (b *Broadcaster) read(ctx context.Context, s *broadcast.Sequencer) ([]broad
 }
 
 // yieldBatch yields the deliveries that o selects. base is the cursor before the batch.
-func yieldBatch(batch []broadcast.Delivery, base Cursor, o SubscribeOptions, yield func(Delivery, error) bool) bool {
-	moves := make([]broadcast.ID, 0, len(batch))
+func yieldBatch(batch []eventlog.Delivery, base Cursor, o SubscribeOptions, yield func(Delivery, error) bool) bool {
+	moves := make([]eventlog.ID, 0, len(batch))
 	for i, d := range batch {
 		moves = append(moves, d.At)
 		out := Delivery{base: base, moves: moves}

@@ -11,7 +11,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
@@ -19,31 +19,31 @@ import (
 // storeEvery is the shortest time between two writes of the file while events only arrive. The replica's store holds those too. A guess.
 const storeEvery = 10 * time.Second
 
-// storedTrace is the form of a broadcast.Trace in Config.TraceFile.
+// storedTrace is the form of a eventlog.Trace in Config.TraceFile.
 type storedTrace struct {
 	Last     string    `json:"last"`
 	Lost     string    `json:"lost,omitempty"`
 	Departed time.Time `json:"departed,omitzero"`
 }
 
-func encodeTraces(traces []broadcast.Trace) []byte {
+func encodeTraces(traces []eventlog.Trace) []byte {
 	stored := make([]storedTrace, len(traces))
 	for i, t := range traces {
 		stored[i] = storedTrace{Last: idOf(t.ID).String(), Departed: t.Departed.UTC()}
-		if t.Lost != (broadcast.Position{}) {
-			stored[i].Lost = idOf(broadcast.ID{Author: t.Author, Position: t.Lost}).String()
+		if t.Lost != (eventlog.Position{}) {
+			stored[i].Lost = idOf(eventlog.ID{Author: t.Author, Position: t.Lost}).String()
 		}
 	}
 	data, _ := json.Marshal(stored) // strings and times of this era always encode
 	return data
 }
 
-func decodeTraces(data []byte) ([]broadcast.Trace, error) {
+func decodeTraces(data []byte) ([]eventlog.Trace, error) {
 	var stored []storedTrace
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err
 	}
-	traces := make([]broadcast.Trace, len(stored))
+	traces := make([]eventlog.Trace, len(stored))
 	for i, s := range stored {
 		var lost ID
 		last, err := ParseID(s.Last)
@@ -57,7 +57,7 @@ func decodeTraces(data []byte) ([]broadcast.Trace, error) {
 		if err != nil {
 			return nil, err
 		}
-		traces[i] = broadcast.Trace{Author: author, Position: last.position(), Lost: lost.position(), Departed: s.Departed}
+		traces[i] = eventlog.Trace{Author: author, Position: last.position(), Lost: lost.position(), Departed: s.Departed}
 	}
 	return traces, nil
 }
@@ -67,7 +67,7 @@ func (b *Broadcaster) loadTraces() {
 	if b.cfg.TraceFile == "" {
 		return
 	}
-	var traces []broadcast.Trace
+	var traces []eventlog.Trace
 	data, err := os.ReadFile(b.cfg.TraceFile)
 	if err == nil {
 		traces, err = decodeTraces(data)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/feed"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -76,7 +76,7 @@ func (v *View) retiring() bool { return v.env.Now().Before(v.access.retiringUnti
 // CheckRetiring returns ErrRetiring if RefuseWrites applies to mutations.
 func (v *View) CheckRetiring(topic string, mutations []gossipstate.Mutation) error {
 	if v.retiring() && slices.ContainsFunc(mutations, func(m gossipstate.Mutation) bool {
-		return gossipstate.Shared(topic, m.Key) || strings.HasPrefix(m.Key, broadcast.Prefix)
+		return gossipstate.Shared(topic, m.Key) || strings.HasPrefix(m.Key, eventlog.Prefix)
 	}) {
 		return ErrRetiring
 	}

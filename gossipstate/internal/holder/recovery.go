@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -244,12 +244,12 @@ func (h *Holder) merge(tt *Topic, lost recovery.Returned, now time.Time) error {
 		h.cfg.Tracer.Prepared(tt, pending, nil)
 	}
 	agreed := h.env.Clock().Agreed
-	ours := broadcast.BranchOf(tt.State, h.Self, agreed)
+	ours := eventlog.BranchOf(tt.State, h.Self, agreed)
 	_, err = h.install(tt, pending, Arrival{Heard: true, Cause: CauseRecovered}, now)
 	if err != nil {
 		return err
 	}
-	if repair := broadcast.BranchOf(tt.State, h.Self, agreed).Repair(ours, broadcast.BranchOf(lost.State, h.Self, agreed)); len(repair) > 0 {
+	if repair := eventlog.BranchOf(tt.State, h.Self, agreed).Repair(ours, eventlog.BranchOf(lost.State, h.Self, agreed)); len(repair) > 0 {
 		if _, err = h.Commit(tt, repair, now); err != nil {
 			_, err = h.Commit(tt, repair[:1], now) // the head alone reports a gap
 		}

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // publicLayers are the only layers that a published topic may hold: its events, and the notes of release 0.4 on its
 // keys.
-var publicLayers = []string{broadcast.Prefix, gossipstate.LayerPrefix + "handover/"}
+var publicLayers = []string{eventlog.Prefix, gossipstate.LayerPrefix + "handover/"}
 
 // Excludes reports whether key belongs to a job, a service, a lock or any other layer that is not known to be public.
 // An owner signs all its keys on a topic together, so a member cannot leave such a key out of a copy that it serves.

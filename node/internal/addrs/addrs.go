@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 )
 
@@ -94,7 +95,7 @@ func Listenable(m multiaddr.Multiaddr) bool {
 }
 
 // ForBrowsers reports whether addr uses a transport that only browsers and other clients dial.
-func ForBrowsers(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) != "" }
+func ForBrowsers(addr multiaddr.Multiaddr) bool { return addrrank.BrowserTransport(addr) != "" }
 
 // IsSecureWebSocket reports whether addr uses WebSocket over TLS.
 func IsSecureWebSocket(addr multiaddr.Multiaddr) bool {
@@ -134,7 +135,7 @@ func BestConn(conns []network.Conn) network.Conn {
 
 // Transport names the transport of a connection to addr.
 func Transport(addr multiaddr.Multiaddr) string {
-	if name := bootstrap.BrowserTransport(addr); name != "" {
+	if name := addrrank.BrowserTransport(addr); name != "" {
 		return name
 	}
 	if _, err := addr.ValueForProtocol(multiaddr.P_QUIC_V1); err == nil {

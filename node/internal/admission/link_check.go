@@ -9,7 +9,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
@@ -43,7 +43,7 @@ func (c LinkCheck) Problem(link invite.Link) *feature.Problem {
 			fix+"; then print a new link"))
 	}
 	forBrowsers := multiaddr.FilterAddrs(usable, addrs.ForBrowsers)
-	lasts := func(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) != "webtransport" }
+	lasts := func(addr multiaddr.Multiaddr) bool { return addrrank.BrowserTransport(addr) != "webtransport" }
 	if len(forBrowsers) > 0 && !slices.ContainsFunc(forBrowsers, lasts) {
 		return new(feature.Warn("link-expires",
 			"the link's only addresses for browsers are WebTransport ones, which expire within two to four weeks",

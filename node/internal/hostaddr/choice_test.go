@@ -10,7 +10,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 )
 
 const untidy = "nat0=10.0.2.15/24 docker0=172.17.0.1/16 eth1=192.168.56.10/24 wg0=10.8.0.1/24 eth1=fd00::10/64"

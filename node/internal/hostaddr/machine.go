@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 )
 
 // local is an address of one of the machine's interfaces.

@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 // errRestarted is the cause with which restartDials cancels a dial.
@@ -109,6 +109,6 @@ func (h *redialingHost) restartDials() {
 	h.mu.Unlock()
 	previous.running.Wait()
 	for _, p := range h.Peerstore().PeersWithAddrs() {
-		bootstrap.ClearBackoff(h, p)
+		redial.ClearBackoff(h, p)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	webtransport "github.com/libp2p/go-libp2p/p2p/transport/webtransport"
 	"github.com/multiformats/go-multiaddr"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
@@ -25,7 +25,7 @@ const certificateRefresh = time.Minute
 // secure WebSocket. libp2p applies the host's connection gater and resource manager to these transports too.
 func BrowserTransports(listen []multiaddr.Multiaddr, certificate *Certificate) libp2p.Option {
 	uses := func(name string) bool {
-		return slices.ContainsFunc(listen, func(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) == name })
+		return slices.ContainsFunc(listen, func(addr multiaddr.Multiaddr) bool { return addrrank.BrowserTransport(addr) == name })
 	}
 	var options []libp2p.Option
 	if uses("ws") {

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/gossipstate/errno"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"

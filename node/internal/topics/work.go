@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/wait"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/records"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
@@ -226,10 +227,7 @@ func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {
 	return err
 }
 
-func definesJob(w worker.Write) bool {
-	k, err := nonce.ParseKey(w.Key)
-	return err == nil && k.Part == nonce.PartDefinition
-}
+func definesJob(w worker.Write) bool { return records.IsDefinition(w.Key) }
 
 func (s *workState) put(ctx context.Context, writes []worker.Write) error {
 	mutations := make([]gossipstate.Mutation, 0, len(writes))

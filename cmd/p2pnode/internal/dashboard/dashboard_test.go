@@ -162,15 +162,14 @@ func TestSimulationsAreBounded(t *testing.T) {
 }
 
 func TestJobMapShowsLeasedAndReportedCells(t *testing.T) {
-	record := func(owner string, part nonce.Part, value []byte) api.Value {
-		return api.Value{Key: nonce.Key{Part: part}.String(), Owner: owner, Value: value}
+	record := func(owner, part, value string) api.Value {
+		return api.Value{Key: nonce.Prefix + nonce.JobID{}.String() + part, Owner: owner, Value: []byte(value)}
 	}
-	cells := func(start, end uint64) nonce.RangeSet { return nonce.NewRangeSet(nonce.Range{Start: start, End: end}) }
 	records := []api.Value{
-		record("a", nonce.PartLease, nonce.EncodeLease(nonce.Lease{Cells: cells(1, 2)})),
-		record("b", nonce.PartDone, nonce.EncodeDone(nonce.Segment{Cells: cells(0, 2)})),
-		record("c", nonce.PartDone, nonce.EncodeDone(nonce.Segment{Cells: cells(3, 1000)})),
-		record("d", nonce.PartLease, []byte("malformed")),
+		record("a", "/lease", `{"cells":"1"}`),
+		record("b", "/done/0", `{"cells":"0:2"}`),
+		record("c", "/done/0", `{"cells":"3:1000"}`),
+		record("d", "/lease", "malformed"),
 	}
 	assert.Equal(t, []slot{{"reported", "b"}, {"leased", "a"}, {}, {"reported", "c"}}, slotsOf(4, records))
 	assert.Equal(t, []slot{{"leased", "a"}, {}}, slotsOf(1000*maxSlots, records)[:2])

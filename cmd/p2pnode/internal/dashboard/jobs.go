@@ -8,6 +8,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/records"
 )
 
 const (
@@ -57,38 +58,24 @@ func readJobs(ctx context.Context, c *api.Client, limit int) (jobs []job, total 
 }
 
 // slotsOf returns the map of a job with the given number of cells. It ignores malformed records.
-func slotsOf(cells uint64, records []api.Value) []slot {
+func slotsOf(cells uint64, values []api.Value) []slot {
 	cells = min(cells, nonce.MaxCells)
 	n := min(cells, maxSlots)
 	slots := make([]slot, n)
-	paint := func(set nonce.RangeSet, s slot) {
-		for run := range set.Runs() {
+	for _, v := range values {
+		s := slot{"reported", v.Owner}
+		runs, leased := records.Cells(v.Key, v.Value)
+		if leased {
+			s.State = "leased"
+		}
+		for run := range runs {
 			if run.Start >= cells {
-				return
+				break
 			}
 			for i := run.Start * n / cells; i <= (min(run.End, cells)-1)*n/cells; i++ {
 				if slots[i].State != "leased" {
 					slots[i] = s
 				}
-			}
-		}
-	}
-	for _, r := range records {
-		switch key, _ := nonce.ParseKey(r.Key); key.Part {
-		case nonce.PartDone:
-			if done, err := nonce.DecodeDone(r.Value); err == nil {
-				paint(done.Cells, slot{"reported", r.Owner})
-			}
-		case nonce.PartJournal:
-			_, runs, _ := nonce.DecodeJournal(r.Value)
-			for _, run := range runs {
-				if run.Failure.Cause == "" {
-					paint(nonce.Single(run.Cell), slot{"reported", r.Owner})
-				}
-			}
-		case nonce.PartLease:
-			if lease, err := nonce.DecodeLease(r.Value); err == nil {
-				paint(lease.Cells, slot{"leased", r.Owner})
 			}
 		}
 	}
@@ -107,10 +94,4 @@ func slotsOfMap(parts string) []slot {
 		}
 	}
 	return slots
-}
-
-// ofJob reports whether key holds a record of a job.
-func ofJob(key string) bool {
-	_, err := nonce.ParseKey(key)
-	return err == nil
 }

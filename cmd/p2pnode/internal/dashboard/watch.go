@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce/records"
 )
 
 // These values are guesses.
@@ -71,7 +72,7 @@ func (f *feed) relayChanges(ctx context.Context, c *api.Client, id string) (floo
 			return false
 		case e.Kind == api.EventGap || count > maxChanges:
 			return true
-		case e.Kind == api.EventSynced || ofJob(e.Value.Key): // a job's records would drown the other writes
+		case e.Kind == api.EventSynced || records.IsKey(e.Value.Key): // a job's records would drown the other writes
 			continue
 		}
 		f.send(ctx, "change", changeOf(e, id, now))

@@ -23,7 +23,7 @@ import (
 	"github.com/multiformats/go-multistream"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )

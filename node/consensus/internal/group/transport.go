@@ -20,7 +20,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/redial"
 )
 
 const (
@@ -132,7 +132,7 @@ func (v *voter) maintain(ctx context.Context, p peer.ID, l *link) {
 
 // redial opens a stream regardless of libp2p's dial backoff, which grows to minutes. The caller must pace its attempts.
 func (g *Group) redial(ctx context.Context, p peer.ID, id protocol.ID) (network.Stream, error) {
-	bootstrap.ClearBackoff(g.replica.Host(), p)
+	redial.ClearBackoff(g.replica.Host(), p)
 	return g.replica.Stream(ctx, p, id)
 }
 
