@@ -5,6 +5,7 @@ package testnet
 // its methods, unless it is a handle: a struct without exported fields. Only the documented methods of a handle are supported.
 
 import (
+	"cmp"
 	"fmt"
 	"go/importer"
 	"go/parser"
@@ -129,6 +130,7 @@ func importLibrary(t *testing.T, dir string) map[string]*types.Package {
 func nameOfObject(o types.Object) string { return o.Pkg().Path() + "." + o.Name() }
 
 // addPackage notes the aliases by which p names the types of unsupported packages. A type may move there if an alias remains.
+// Of several aliases, the first names the type.
 func (a *goAPI) addPackage(p *types.Package) {
 	a.public = append(a.public, p)
 	for _, name := range p.Scope().Names() {
@@ -137,7 +139,7 @@ func (a *goAPI) addPackage(p *types.Package) {
 			continue
 		}
 		if named, ok := types.Unalias(alias.Type()).(*types.Named); ok && isUnsupported(named.Obj().Pkg()) {
-			a.aliases[nameOfObject(named.Obj())] = nameOfObject(alias)
+			a.aliases[nameOfObject(named.Obj())] = cmp.Or(a.aliases[nameOfObject(named.Obj())], nameOfObject(alias))
 		}
 	}
 }
