@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { Agent } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { follow } from '../src/index.js'
 import { binary, call, cleanups, collect, DEADLINE, environment, eventually, run, scratch, startLibp2p, startTestnet } from './helpers.js'
 
@@ -151,7 +152,7 @@ test('a follower holds exactly the state of the nodes after 10,000 keys, 10,000 
   await eventually(async () => {
     const held = JSON.stringify(pairs(state.list()))
     for (const node of nodes) assert.ok(held === JSON.stringify(await stateOf(node)), `the follower differs from ${node.name}`)
-    assert.ok(watched.size === state.list().length && state.list().every((item) => watched.get(item.key) === item), 'the watcher differs')
+    assert.ok(watched.size === state.list().length && state.list().every((item) => isDeepStrictEqual(watched.get(item.key), item)), 'the watcher differs')
   })
 })
 
