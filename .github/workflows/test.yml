@@ -17,7 +17,7 @@ defaults:
     shell: bash
 
 jobs:
-  quick:
+  portable:
     strategy:
       fail-fast: false
       matrix:
@@ -34,7 +34,7 @@ jobs:
         with:
           go-version: '1.27'
           check-latest: true
-      - run: .ci/test quick
+      - run: .ci/test portable
 
   gate:
     runs-on: ubuntu-latest
