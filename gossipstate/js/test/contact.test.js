@@ -4,13 +4,12 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import dns from 'node:dns'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import {
   binary, cleanups, DEADLINE, environment, eventually, run, scratch, startLibp2p, startTestnet,
 } from './helpers.js'
+import { startProxy } from './proxy.js'
 import { multiaddr } from '@multiformats/multiaddr'
 import { reportsCurrent } from '../src/contact.js'
 import { follow, Follower } from '../src/index.js'
@@ -23,26 +22,6 @@ const isCurrentWith = (state, color) =>
 async function connectOwnPeer(defer, libp2p) {
   const peer = await startLibp2p(defer, { addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] } })
   return libp2p.dial(peer.getMultiaddrs())
-}
-
-/** Forwards an address to a node. After vanish, its connections stay open but silent, as those of a removed host do. */
-async function forward(defer, host, port, node) {
-  const sockets = []
-  const server = createServer((client) => {
-    const upstream = connect(Number(node.tcp.split('/')[4]), '127.0.0.1')
-    sockets.push(client, upstream)
-    pipeline(client, upstream, client, () => {})
-  })
-  await once(server.listen(port, host), 'listening')
-  defer(() => {
-    server.close()
-    for (const socket of sockets) socket.destroy()
-  })
-  const vanish = () => {
-    server.close()
-    for (const socket of sockets) socket.unpipe()
-  }
-  return { port: server.address().port, vanish }
 }
 
 test('a node counts as current unless it reports another known state', () => {
@@ -83,7 +62,7 @@ test('a follower dials the name of its node again after the node has moved', asy
   const { lookup } = dns
   let host = '127.0.0.1'
   t.mock.method(dns, 'lookup', (name, ...rest) => lookup(name === 'node.test' ? host : name, ...rest))
-  const { port, vanish } = await forward(defer, host, 0, n1)
+  const path = await startProxy(defer, n1.port, { host }), { port } = path
   const address = multiaddr(`/dns4/node.test/tcp/${port}/p2p/${n1.id}`)
 
   // One follower is given the name. The other finds the node among the application's connections.
@@ -96,11 +75,12 @@ test('a follower dials the name of its node again after the node has moved', asy
   await n1.set('color', 'old')
   for (const state of followers) await isCurrentWith(state, 'old')
 
-  vanish()
+  path.silent = true // as a removed host is
+  path.close()
   await n1.set('color', 'new')
   for (const state of followers) await reaches(state, 'cut-off')
   host = '127.0.0.2'
-  await forward(defer, host, port, n1)
+  await startProxy(defer, n1.port, { host, port })
   for (const state of followers) await isCurrentWith(state, 'new')
 })
 

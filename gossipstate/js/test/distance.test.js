@@ -1,36 +1,17 @@
 // A follower moves to the nearest member, and knows when it cannot keep up.
 
 import assert from 'node:assert/strict'
-import { Buffer } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import { pipeline } from 'node:stream'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { multiaddr } from '@multiformats/multiaddr'
 import { cleanups, eventually, startLibp2p, startTestnet } from './helpers.js'
+import { startProxy } from './proxy.js'
 import { follow } from '../src/index.js'
 
-/** Returns an address of node behind a link that passes link.bytes towards the client, once in each link.pause. */
-async function behind(defer, node, link) {
-  const port = Number(node.tcp.split('/')[4])
-  const server = createServer(async (client) => {
-    const upstream = connect(port, '127.0.0.1')
-    let waiting = Buffer.alloc(0)
-    defer(() => client.destroy())
-    pipeline(client, upstream, () => client.destroy())
-    upstream.on('data', (data) => { waiting = Buffer.concat([waiting, data]) })
-    while (!client.destroyed) {
-      const passing = waiting.subarray(0, link.bytes)
-      waiting = waiting.subarray(passing.length)
-      await sleep(link.pause)
-      if (passing.length > 0 && !client.destroyed) client.write(passing)
-    }
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  defer(() => server.close())
-  return node.tcp.replace(`/${port}/`, `/${server.address().port}/`)
+/** Returns a path to node, and the node's address on it. */
+async function pathTo(defer, node, options) {
+  const path = await startProxy(defer, node.port, options)
+  return { path, peers: [node.tcp.replace(`/${node.port}/`, `/${path.port}/`)] }
 }
 
 const peersOf = (libp2p) => libp2p.getPeers().map(String).sort()
@@ -39,7 +20,7 @@ test('followers', { concurrency: true }, async (both) => {
   const moves = both.test('one moves to a nearer member unnoticed, and closes only its own connection', async (t) => {
     const defer = cleanups(t)
     const { nodes: [far, near], options } = await startTestnet(defer, 2)
-    const peers = [await behind(defer, far, { bytes: Infinity, pause: 150 })], seen = []
+    const { peers } = await pathTo(defer, far, { pause: 150 }), seen = []
     const [alone, sharing] = [await startLibp2p(defer), await startLibp2p(defer)]
     const own = await sharing.dial(multiaddr(peers[0]))
     const state = await follow(alone, { ...options, peers, onContact: (contact) => seen.push(contact), onError: (error) => seen.push(error) })
@@ -57,16 +38,15 @@ test('followers', { concurrency: true }, async (both) => {
   const lags = both.test('one that cannot keep up is not current, and blames no access', async (t) => {
     const defer = cleanups(t)
     const { nodes: [node], options } = await startTestnet(defer, 1)
-    const link = { bytes: Infinity, pause: 20 }, errors = []
-    const peers = [await behind(defer, node, link)]
+    const { path, peers } = await pathTo(defer, node, { pause: 20 }), errors = []
     const state = await follow(await startLibp2p(defer), { ...options, peers, discover: false, interval: 500, onError: (error) => errors.push(error) })
     await eventually(() => assert.equal(state.contact, 'current'))
-    link.bytes = 240
+    path.bytes = 240
     for (let i = 0; i < 40; i++) await node.set(`price/${i}`, randomBytes(15_000))
     const written = Date.now()
     await eventually(() => assert.equal(state.contact, 'cut-off'))
     assert.ok(state.asOf < written)
-    link.bytes = Infinity
+    path.bytes = Infinity
     await eventually(() => assert.ok(state.contact === 'current' && state.asOf > written))
     assert.equal(state.list('price/').length, 40)
     assert.deepEqual(errors.filter(({ message }) => /invite|grant/.test(message)), [])

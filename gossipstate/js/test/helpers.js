@@ -85,6 +85,7 @@ export async function startTestnet(defer, size, otherProgram = undefined) {
   const lines = await cli('testnet', 'up', '-n', String(size), '--browsers', '--json', '--timeout', '2m')
   const nodes = lines.trim().split('\n').map((line) => JSON.parse(line)).map((n) => ({
     ...n,
+    port: Number(n.address.split('/')[4]),
     tcp: `${n.address.replace(/udp\/(\d+).*/, 'tcp/$1')}/p2p/${n.id}`,
     call: (...args) => call(n.api, ...args),
     set: (key, ...args) => call(n.api, 'PUT', `/v1/state/${key}`, ...args),

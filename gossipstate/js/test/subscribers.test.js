@@ -1,18 +1,17 @@
 // The client keeps following through each event, in each kind of network. node/subscribers_test.go has the other subscribers.
 
 import assert from 'node:assert/strict'
-import { Buffer } from 'node:buffer'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { multiaddr } from '@multiformats/multiaddr'
 import { binary, call, cleanups, DEADLINE, environment, eventually, run, scratch, startLibp2p } from './helpers.js'
+import { startProxy } from './proxy.js'
 import { follow, Follower } from '../src/index.js'
 
 async function freePort() {
@@ -48,25 +47,6 @@ async function startNetwork(defer, program, access, size) {
     ? { invite: await writer.cli('access', 'invite', '--uses', '20', '--read-only') }
     : { link: await eventually(() => entry.cli('link')) }
   return { members, writer, entry, address: await entry.cli('id', '--addrs'), options }
-}
-
-/** Forwards a port at 100 kB/s, with no limit on what waits. It returns its own port, and the most bytes that have waited. */
-async function slowLink(defer, port) {
-  const link = { backlog: 0 }
-  const server = createServer(async (client) => {
-    const upstream = connect(port, '127.0.0.1')
-    let waiting = Buffer.alloc(0)
-    defer(() => client.destroy())
-    pipeline(client, upstream, () => client.destroy())
-    upstream.on('data', (data) => { link.backlog = Math.max(link.backlog, (waiting = Buffer.concat([waiting, data])).length) })
-    for (; !client.destroyed; await sleep(20)) {
-      if (waiting.length > 0) client.write(waiting.subarray(0, 2000))
-      waiting = waiting.subarray(2000)
-    }
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  defer(() => server.close())
-  return Object.assign(link, { port: server.address().port })
 }
 
 const HOUR = 3_600_000
@@ -139,7 +119,7 @@ const events = {
   },
   async 'the link is slow'({ entry, address }, subscribe, _, defer) {
     for (let i = 0; i < 20; i++) await entry.set(`large/${i}`, i % 2 ? randomBytes(15_000) : randomBytes(7_500).toString('hex'))
-    const link = await slowLink(defer, entry.port)
+    const link = await startProxy(defer, entry.port, { bytes: 2000, pause: 20 }) // 100 kB/s
     const client = await subscribe({ peers: [address.replace(`/${entry.port}/`, `/${link.port}/`)], discover: false })
     await client.state.ready
     assert.equal(client.state.list('large/').length, 20)
@@ -209,19 +189,10 @@ test('two links to networks of one name share a libp2p node', async (t) => {
 // libp2p's own connection monitor ends the silent connection, which takes too long to repeat for each kind of network.
 test('a client moves to the second address when the path to the first fails', async (t) => {
   const defer = cleanups(t), { writer, address, options } = await startNetwork(defer, await binary(await scratch(defer)), 'open', 1)
-  let failed = false
-  const path = createServer((client) => {
-    const upstream = connect(writer.port, '127.0.0.1')
-    for (const [from, to] of [[client, upstream], [upstream, client]]) {
-      from.on('data', (data) => failed || to.write(data)).on('error', () => {})
-      defer(() => from.destroy())
-    }
-  })
-  await once(path.listen(0, '127.0.0.1'), 'listening')
-  defer(() => path.close())
-  const peers = [address.replace(`/${writer.port}/`, `/${path.address().port}/`), address]
+  const path = await startProxy(defer, writer.port)
+  const peers = [address.replace(`/${writer.port}/`, `/${path.port}/`), address]
   const state = await follow(await startLibp2p(defer), { ...options, peers, discover: false })
-  failed = true
+  path.silent = true
   await writer.set('later', '1')
   await eventually(() => assert.ok(state.get('later')))
 })
