@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"reflect"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -32,7 +33,10 @@ type worldNetwork struct {
 	options worldOptions
 	net     *quicnet.Network
 	nodes   []*running                             // by machine; nil for gossipsub
+	peers   []peer.AddrInfo                        // by machine
 	publish []func(key string, value []byte) error // by machine
+
+	subscribers int // machines beyond those of the options
 
 	mu       sync.Mutex
 	rng      *rand.Rand
@@ -141,6 +145,7 @@ func withoutAutoNAT(c *libp2p.Config) error {
 // startNodes does not wait for one node to be ready before it starts the next, which would take minutes in a large network.
 func (w *worldNetwork) startNodes() {
 	w.nodes = make([]*running, w.options.nodes)
+	w.peers = make([]peer.AddrInfo, w.options.nodes)
 	w.publish = make([]func(key string, value []byte) error, w.options.nodes)
 	w.startMachine(0, nil)
 	var starting sync.WaitGroup
@@ -177,7 +182,7 @@ func (w *worldNetwork) startNode(machine int, bootstrap []string) *running {
 // startMachine starts a node that publishes and watches the changes of the loads.
 func (w *worldNetwork) startMachine(machine int, bootstrap []string) {
 	n := w.startNode(machine, bootstrap)
-	w.nodes[machine] = n
+	w.nodes[machine], w.peers[machine] = n, peer.AddrInfo{ID: n.Info().ID, Addrs: n.Info().Listen}
 	topic := n.topic(w.t)
 	go func() {
 		for event := range topic.Watch(w.t.Context(), "") {
@@ -203,25 +208,32 @@ func (w *worldNetwork) startGossipsub() {
 		router, err := pubsub.NewGossipSub(ctx, h, pubsub.WithFloodPublish(true), pubsub.WithValidateQueueSize(1024))
 		require.NoError(w.t, err)
 		hosts, routers = append(hosts, h), append(routers, router)
+		w.peers = append(w.peers, *host.InfoFromHost(h))
 	}
 	for machine, h := range hosts {
 		dialled := 0
 		for _, other := range rng.Perm(len(hosts)) {
 			if other != machine && !w.needsRelay(machine, other) && dialled < dials {
 				dialled++
-				require.NoError(w.t, h.Connect(ctx, peer.AddrInfo{ID: hosts[other].ID(), Addrs: hosts[other].Addrs()}))
+				require.NoError(w.t, h.Connect(ctx, w.peers[other]))
 			}
 		}
 	}
 	for machine, router := range routers {
-		topic, err := router.Join("world")
-		require.NoError(w.t, err)
-		subscription, err := topic.Subscribe(pubsub.WithBufferSize(1024))
-		require.NoError(w.t, err)
-		go w.readMessages(ctx, subscription, machine)
+		topic := w.join(router, machine, worldTopic)
 		w.publish = append(w.publish, func(key string, value []byte) error { return topic.Publish(ctx, append([]byte(key), value...)) })
 		time.Sleep(startInterval)
 	}
+}
+
+// join subscribes to a topic, and records the changes that arrive on it.
+func (w *worldNetwork) join(router *pubsub.PubSub, machine int, name string, options ...pubsub.TopicOpt) *pubsub.Topic {
+	topic, err := router.Join(name, options...)
+	require.NoError(w.t, err)
+	subscription, err := topic.Subscribe(pubsub.WithBufferSize(1024))
+	require.NoError(w.t, err)
+	go w.readMessages(w.t.Context(), subscription, machine)
+	return topic
 }
 
 func (w *worldNetwork) readMessages(ctx context.Context, subscription *pubsub.Subscription, machine int) {
@@ -230,9 +242,17 @@ func (w *worldNetwork) readMessages(ctx context.Context, subscription *pubsub.Su
 		if err != nil {
 			return
 		}
-		w.arrived(string(message.Data[:len(worldKey(0))]), machine)
+		for _, key := range worldKeys.FindAll(message.Data, -1) {
+			w.arrived(string(key), machine)
+		}
 	}
 }
 
-// worldKey returns the key of a change. All have the same length.
+// worldTopic is the topic of the plain gossipsub peers.
+const worldTopic = "world"
+
+// worldKeys finds the keys in a message of either system.
+var worldKeys = regexp.MustCompile(`world/\d{6}`)
+
+// worldKey returns the key of a change.
 func worldKey(change int) string { return fmt.Sprintf("world/%06d", change) }

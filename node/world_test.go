@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	worldLoads   = flag.String("world", "", "loads of TestWorldwideSpreading, in order: lone, many, few, large, loss or silent")
+	worldLoads   = flag.String("world", "", "loads of TestWorldwideSpreading, in order: lone, many, few, large, loss, silent or subscribers")
 	worldNodes   = flag.Int("world-nodes", 48, "number of machines")
 	worldSites   = flag.Int("world-sites", globe.MaxSites, "number of data centres")
 	worldRelayed = flag.Int("world-relayed", 0, "machines that can reach only the relay; needs the profile lan or wan")
@@ -51,6 +51,8 @@ type worldLoad struct {
 	writers   int     // 0 means all
 	loss      float64 // of all packets
 	silent    float64 // the part of the machines that lose their network for good
+
+	subscribers int // of each kind; they join before the load, and stay
 }
 
 var worldLoadsByName = map[string]worldLoad{
@@ -60,6 +62,8 @@ var worldLoadsByName = map[string]worldLoad{
 	"large":  {perSecond: 1, changes: 10, valueSize: 30_000},
 	"loss":   {perSecond: 20, changes: 150, valueSize: 100, loss: 0.05},
 	"silent": {perSecond: 20, changes: 150, valueSize: 100, silent: 0.1},
+
+	"subscribers": {perSecond: 20, changes: 150, valueSize: 100, subscribers: 24},
 }
 
 // TestWorldwideSpreading measures how long changes take to reach each machine of a worldwide network, for whole nodes and for plain
@@ -104,6 +108,10 @@ func (w *worldNetwork) measure(loads []string) {
 	for _, name := range loads {
 		load := worldLoadsByName[name]
 		machines := w.impair(load, rng)
+		var audiences []worldAudience
+		if load.subscribers > 0 {
+			audiences = w.addSubscribers(load.subscribers, machines)
+		}
 		w.takeBytes()
 		began := time.Now()
 		changes := w.write(load, machines, firstChange, rng)
@@ -112,6 +120,9 @@ func (w *worldNetwork) measure(loads []string) {
 		bytes := float64(w.takeBytes())/float64(len(machines)) - idleRate*time.Since(began).Seconds()
 		time.Sleep(10 * time.Second)
 		w.t.Logf("%s: %s; %.0f B for each change and machine", name, w.describeDelays(changes, machines), bytes/float64(len(changes)))
+		for _, a := range audiences {
+			w.t.Logf("%s: %s", a.kind, w.describeDelays(changes, a.machines))
+		}
 	}
 }
 
