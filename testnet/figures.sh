@@ -5,7 +5,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-all=(world churn detection loss overload curve conditions crowded lone rates feed idle writes bandwidth growth)
+all=(world subscribers churn detection loss overload lone curve conditions audience saturated crowded rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
 release=c934b4c5 # 0.8, as in compare/build.go
 ours=p2pnode${WITH_RELEASE:+,p2pnode-0.8}
@@ -14,12 +14,19 @@ status=0
 # compare continues after a failed measurement, which its table reports.
 compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@") || status=1; }
 
-step_world() { go test ./node -run WorldwideSpreading -count 1 -timeout 15m -v -world lone,many,large,loss,silent || status=1; }
+# beside_gossipsub MEASURES CONDITION [FLAG]... alternates three rounds of both sides, with a process for each node.
+beside_gossipsub() { compare -contenders "$ours,gossipsub" -rounds 3 -measures "$1" -crowd "-processes $2" "${@:3}"; }
+
+world() { go test ./node -run WorldwideSpreading -count 1 -timeout 15m -v -world "$1" || status=1; }
+
+step_world() { world lone,many,large,loss,silent; }
+step_subscribers() { world subscribers; }
 step_churn() { go test ./node -run WorldwideChurn -count 1 -timeout 15m -v -world-churn 5 -world-nodes 128 || status=1; }
 step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
-step_curve() { compare -contenders "$ours,gossipsub" -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
+step_curve() { beside_gossipsub curve-1,curve-15,curve-100,curve-150 ''; }
+step_audience() { beside_gossipsub steady '-subscribers 3' && beside_gossipsub audience ''; }
 step_writes() { compare -measures put; }
 step_feed() { go test ./node -run '^$' -bench Feed -benchtime 200x -readers 1000 || status=1; }
 step_bandwidth() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
@@ -27,23 +34,25 @@ step_growth() { go test ./testnet -run '^$' -bench Growth -benchtime 1x -timeout
 
 step_conditions() {
 	local flags
-	compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-15,curve-100,curve-150 -crowd -processes
 	for flags in -quic '-link regions' '-link loss'; do
-		compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-100 -crowd "-processes $flags"
+		beside_gossipsub curve-100 "$flags"
 	done
-	compare -contenders "$ours,gossipsub" -nodes 16 -measures curve-15 -crowd '-processes -link relay'
-}
-
-step_crowded() {
-	compare -contenders "$ours,gossipsub" -measures curve-100 -crowd '-subscribers 100'
-	compare -contenders "$ours,gossipsub" -measures curve-15 -nodes 128
+	beside_gossipsub curve-15 '-link relay'
 }
 
 step_lone() {
 	local flags
 	for flags in '' -frozen '-link regions'; do
-		compare -contenders "$ours,gossipsub" -measures spread-16 -nodes 32 -networks 3 -crowd "$flags"
+		beside_gossipsub spread "$flags"
 	done
+}
+
+# The next two steps keep both cores busy, so more rounds would only describe the machine better.
+step_saturated() { beside_gossipsub curve-400,curve-1600,curve-6400 '-subscribers 1' -rounds 1; }
+
+step_crowded() {
+	beside_gossipsub curve-100 '-subscribers 100' -rounds 1
+	beside_gossipsub curve-15 '' -rounds 1 -nodes 128
 }
 
 step_rates() {

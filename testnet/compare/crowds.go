@@ -1,13 +1,11 @@
 package main
 
-// This file measures whole networks that run in one process, with the program in ./crowd.
+// This file measures whole networks on loopback, with the program in ./crowd.
 
 import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"math"
 	"os"
 	"os/exec"
@@ -24,7 +22,7 @@ func crowdContenders() (all []*contender) {
 	return all
 }
 
-func crowdMeasures(o options) []measure {
+func crowdMeasures() []measure {
 	const changes = "all nodes change keys of their own with values of 16 B, and three nodes time them"
 	const doubling = changes + "; the rate doubles every 5 s while 99 % arrive within 2 s"
 	throughput := []crowdColumn{
@@ -43,9 +41,10 @@ func crowdMeasures(o options) []measure {
 			throughput[0], {"median", figure{name: "median", unit: "s", digits: 3}}, {"p99", figure{name: "p99", unit: "s", digits: 3}},
 			{"missing", figure{name: "missing"}},
 		}, "-measure", "sequential"),
-	}
-	for _, n := range []int{16, 64, 128} {
-		all = append(all, spreadMeasure(n, o.networks))
+		crowdMeasure("spread", 32, "20 single changes, each until the last node has it", []crowdColumn{
+			{"median", figure{name: "median", unit: "s", digits: 4, ratio: true}},
+			{"slowest", figure{name: "slowest", unit: "s", digits: 4, highest: true}}, {"incomplete", figure{name: "incomplete", highest: true}},
+		}, "-measure", "spread"),
 	}
 	form := crowdMeasure("form", 128, "from the first start until all nodes see all alive", []crowdColumn{
 		{"time", figure{name: "time", unit: "s", digits: 1, ratio: true}}, {"sent", figure{name: "sent", unit: "MiB", digits: 1, ratio: true}},
@@ -53,34 +52,6 @@ func crowdMeasures(o options) []measure {
 	}, "-measure", "form")
 	form.tracking = true
 	return append(all, form)
-}
-
-// spreadMeasure forms several networks, because the time depends on the links that each one happens to have.
-func spreadMeasure(nodes, networks int) measure {
-	what := fmt.Sprintf("the median time of 20 single changes until the last node has them, in each of %d networks", networks)
-	run := func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
-		var medians []float64
-		incomplete, slowest := 0.0, 0.0
-		for range networks {
-			values, err := s.runCrowd(ctx, cl, "-measure", "spread")
-			if err != nil {
-				return nil, err
-			}
-			if _, measured := values["median"]; !measured {
-				return nil, errors.New("no change reached all nodes")
-			}
-			medians, incomplete = append(medians, values["median"]), incomplete+values["incomplete"]
-			slowest = max(slowest, values["slowest"])
-		}
-		slices.Sort(medians)
-		return []figure{
-			{name: "median network", unit: "s", digits: 4, ratio: true, value: medians[networks/2]},
-			{name: "worst network", unit: "s", digits: 4, ratio: true, value: medians[networks-1]},
-			{name: "slowest change", unit: "s", digits: 4, value: slowest},
-			{name: "incomplete", value: incomplete},
-		}, nil
-	}
-	return measure{name: fmt.Sprint("spread-", nodes), nodes: nodes, family: crowds, what: what, run: run}
 }
 
 // crowdColumn is a figure, and the key of its value in the output of ./crowd.

@@ -4,14 +4,14 @@
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
 //	go -C testnet/compare run . -measures load                    # throughput and capacity: under 15 minutes
-//	go -C testnet/compare run . -measures curve -plot load.svg    # delay and cost by load: under 15 minutes
+//	go -C testnet/compare run . -measures curve                   # delay and cost by load: under 15 minutes
 //
 // The contenders are memberlist and serf with their LAN defaults, memberlist with shorter intervals, and p2pnode. The idle
 // measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a
 // virtual LAN (package lab, which needs Linux and root), or on loopback if that is unavailable and the measurement allows it.
 //
 // The consensus measures compare three p2pnode voters with three members of etcd, if etcd and etcdctl are on the PATH. The
-// load measures run all nodes in one process beside plain gossipsub, serf and memberlist (see ./crowd), and one node beside one etcd.
+// load measures run whole networks on loopback beside plain gossipsub, serf and memberlist (see ./crowd), and one node beside one etcd.
 //
 // An event is timed when this program reads it, from an agent's pipe or from the event stream of p2pnode's API.
 package main
@@ -47,9 +47,8 @@ type options struct {
 	json                 bool
 	p2pnode              string // path of the binary; empty to build it from this repository
 	programs             string // directory for the binaries; empty for a temporary one
-	plot                 string // file for the curve; "": none
 	crowdFlags           string // further flags of ./crowd, separated by spaces
-	networks             int    // of spread
+	rounds               int
 	keep                 bool
 	seed                 uint64
 
@@ -75,18 +74,17 @@ func parseFlags(args []string) (options, error) {
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run (default all): crash, silent, freeze, loss, overload, idle,\n"+
 		"event, stream, query, leader-crash, leader-silent, commit, lock,\n"+
-		loadMeasures+" (load selects these six), subscriber, sequential, spread-16, spread-64, spread-128,\n"+
+		loadMeasures+" (load selects these six), subscriber, sequential, spread, steady, audience,\n"+
 		"curve-1 to curve-6400 (curve selects all rates, by default for p2pnode, "+released+" and gossipsub)")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
-	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
+	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 3 for audience; 16 for curve and steady; 64 for loss; 128 for overload and idle)")
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
 	f.BoolVar(&o.json, "json", false, "write one line of JSON per program and measurement")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
 	f.StringVar(&o.programs, "programs", "", "absolute path of a directory that keeps the built programs for the next run")
-	f.StringVar(&o.plot, "plot", "", "curve: draw it to this SVG file")
 	f.StringVar(&o.crowdFlags, "crowd", "", "load measures: a condition, as flags of ./crowd: -subscribers, -quic, -open, -frozen, -processes, or\n"+
 		"-link followed by regions, loss or 20mbit")
-	f.IntVar(&o.networks, "networks", 8, "spread: number of networks")
+	f.IntVar(&o.rounds, "rounds", 1, "number of rounds, in each of which every program gets a new network; the tables have the medians")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed that selects the nodes that fail")
 	f.IntVar(&o.faults, "faults", 5, "crash and silent: number of nodes that fail, one at a time")
@@ -113,8 +111,8 @@ func parseFlags(args []string) (options, error) {
 		return o, errors.New("-nodes must be 2 or more")
 	case o.events < 1 || o.rate < 1:
 		return o, errors.New("-events and -rate must be 1 or more")
-	case o.faults < 1 || o.networks < 1:
-		return o, errors.New("-faults and -networks must be 1 or more")
+	case o.faults < 1 || o.rounds < 1:
+		return o, errors.New("-faults and -rounds must be 1 or more")
 	case o.net != "auto" && o.net != "private" && o.net != "public" && o.net != "loopback":
 		return o, fmt.Errorf("-net must be auto, private, public or loopback, not %q", o.net)
 	case o.loss < 0 || o.loss > 100:
@@ -184,23 +182,17 @@ func run(ctx context.Context, o options) (err error) {
 		return fmt.Errorf("-measures: %w", err)
 	}
 	anyFailed := false
-	var tables []table
 	for _, m := range measured {
 		t, failed, err := s.compare(ctx, m, chosen)
 		if err != nil {
 			return err
 		}
-		tables, anyFailed = append(tables, t), anyFailed || failed
+		anyFailed = anyFailed || failed
 		write := t.writeText
 		if o.json {
 			write = t.writeJSON
 		}
 		if err := write(os.Stdout); err != nil {
-			return err
-		}
-	}
-	if o.plot != "" {
-		if err := drawCurve(o.plot, tables); err != nil {
 			return err
 		}
 	}

@@ -70,39 +70,58 @@ func (s *session) choose(m string) *rand.Rand {
 	return rand.New(rand.NewPCG(s.seed, uint64(len(m))<<8|uint64(m[0])))
 }
 
-// compare runs a measure for each contender in turn. If a contender fails, its row holds the error and failed is true.
-// err is set only for errors that abort the whole run.
-func (s *session) compare(ctx context.Context, m measure, all []*contender) (t table, failed bool, err error) {
-	n := m.nodes
-	if s.nodes > 0 && (m.family == processes || m.family == crowds) {
-		n = s.nodes
+// takesPart reports whether m applies to c.
+func (m measure) takesPart(c *contender) bool {
+	switch {
+	case c.family != m.family:
+		return false
+	case m.tracking && c.untracked:
+		return false
+	case m.messages && !c.messages:
+		return false
+	default:
+		return m.idle || !c.idleOnly
 	}
-	t = table{measure: m.name, nodes: n}
+}
+
+// compare runs a measure for each contender in turn, and repeats that for each round, so that a change in the speed of the machine
+// affects all of them. If a contender fails, its row holds the error and failed is true. err is set only for errors that abort the
+// whole run.
+func (s *session) compare(ctx context.Context, m measure, all []*contender) (t table, failed bool, err error) {
+	t = table{measure: m.name, nodes: m.nodes}
+	if s.nodes > 0 && (m.family == processes || m.family == crowds) {
+		t.nodes = s.nodes
+	}
+	all = slices.DeleteFunc(slices.Clone(all), func(c *contender) bool { return !m.takesPart(c) })
 	for _, c := range all {
-		if c.family != m.family || c.untracked && m.tracking || c.idleOnly && !m.idle || m.messages && !c.messages {
-			continue
+		t.rows = append(t.rows, row{contender: c.name, note: c.absent})
+	}
+	rounds := make([][][]figure, len(all)) // by contender
+	for round := range s.rounds {
+		for i, c := range all {
+			if t.rows[i].note != "" {
+				continue
+			}
+			figures, what, err := s.one(ctx, m, c, t.nodes, round)
+			t.what = what
+			if ctx.Err() != nil {
+				return t, true, ctx.Err()
+			}
+			if err != nil {
+				t.rows[i].figures, t.rows[i].note, failed = figures, err.Error(), true
+				s.say("%s: %s: %v", m.name, c.name, err)
+				continue
+			}
+			rounds[i] = append(rounds[i], figures)
+			t.rows[i].figures = overRounds(rounds[i])
+			s.say("%s: %s: round %d: %s", m.name, c.name, round+1, strings.Join(texts(figures), ", "))
 		}
-		if c.absent != "" {
-			t.rows = append(t.rows, row{contender: c.name, note: c.absent})
-			continue
-		}
-		figures, what, err := s.one(ctx, m, c, n)
-		t.what = what
-		if ctx.Err() != nil {
-			return t, true, ctx.Err()
-		}
-		r := row{contender: c.name, figures: figures}
-		if err != nil {
-			r.note, failed = err.Error(), true
-			s.say("%s: %s: %v", m.name, c.name, err)
-		}
-		t.rows = append(t.rows, r)
 	}
 	return t, failed, nil
 }
 
 // one runs a measure for one contender on a new network.
-func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figures []figure, what string, err error) {
+func (s *session) one(ctx context.Context, m measure, c *contender, n, round int) (figures []figure, what string, err error) {
 	hosts := n
 	if m.family == crowds {
 		hosts = 1
@@ -123,12 +142,11 @@ func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figu
 	if !m.needs.meets(net) {
 		return nil, what, errNeedsLab
 	}
-	dir := filepath.Join(s.dir, m.name+"-"+strings.ReplaceAll(c.name, " ", "-"))
+	dir := filepath.Join(s.dir, fmt.Sprint(m.name, "-", strings.ReplaceAll(c.name, " ", "-"), "-", round+1))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, what, err
 	}
 	if m.family == crowds {
-		s.say("%s: %s", m.name, c.name)
 		figures, err = m.run(ctx, s, &cluster{c: c, net: net, dir: dir, members: make([]member, n)})
 		return figures, what, err
 	}
@@ -177,7 +195,7 @@ func measures(o options) []measure {
 	return slices.Concat([]measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
 		eventMeasure(), streamMeasure(o), queryMeasure(),
-	}, groupMeasures(o), crowdMeasures(o), curveMeasures(), storeMeasures())
+	}, groupMeasures(o), crowdMeasures(), curveMeasures(), storeMeasures())
 }
 
 // named returns the items selected by a comma-separated list of names, in the order of all. An unknown name is an

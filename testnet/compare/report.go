@@ -16,6 +16,8 @@ type figure struct {
 	unit   string // "s", "B/s", "% of a core" or "MiB"; empty for a count
 	digits int    // decimal places
 	ratio  bool   // also show it relative to the reference
+
+	highest bool // of several rounds, report the highest value instead of the median
 }
 
 // row is the result of one measure for one contender.
@@ -100,6 +102,13 @@ func (f figure) text() string {
 		s += " " + f.unit
 	}
 	return s
+}
+
+func texts(figures []figure) (all []string) {
+	for _, f := range figures {
+		all = append(all, f.text())
+	}
+	return all
 }
 
 // shortRatio formats r with two significant digits, or as a whole number if it is larger.

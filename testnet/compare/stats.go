@@ -16,6 +16,29 @@ func quantile(values []float64, q float64) float64 {
 	return sorted[min(max(rank, 0), len(sorted)-1)]
 }
 
+// overRounds combines the figures of several rounds, which have the same ones in the same order. A value that is missing has exceeded
+// the wait for it, so it counts as the highest.
+func overRounds(rounds [][]figure) []figure {
+	combined := slices.Clone(rounds[0])
+	for i, f := range combined {
+		var values []float64
+		for _, round := range rounds {
+			if !math.IsNaN(round[i].value) {
+				values = append(values, round[i].value)
+			}
+		}
+		slices.Sort(values)
+		rank := len(rounds) / 2
+		if f.highest {
+			rank = len(rounds) - 1
+		}
+		if combined[i].value = math.NaN(); rank < len(values) {
+			combined[i].value = values[rank]
+		}
+	}
+	return combined
+}
+
 // mean returns the mean of values, or NaN if there are none.
 func mean(values []float64) float64 {
 	sum := 0.0

@@ -70,3 +70,12 @@ func TestAliveCountFollowsTheLatestReports(t *testing.T) {
 	require.Zero(t, s.alive("n1"), "it starts anew")
 	require.Len(t, s.since(time.Time{}, event.Dead), 1, "but what it said stands")
 }
+
+func TestRoundsGiveTheMedianAndCountAMissingValueAsTheHighest(t *testing.T) {
+	missing := math.NaN()
+	round := func(a, b, c, d float64) []figure {
+		return []figure{{value: a}, {value: b}, {value: c}, {value: d, highest: true}}
+	}
+	combined := overRounds([][]figure{round(9, missing, missing, 0), round(1, 2, missing, 7), round(4, 5, 3, 0)})
+	require.Equal(t, []string{"4", "5", "-", "7"}, texts(combined))
+}
