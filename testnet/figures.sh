@@ -2,6 +2,7 @@
 # Measures the figures of docs/figures.md, in steps of at most 15 minutes. Run it on an otherwise idle Linux machine, as root, in a
 # clone with the whole history. It needs Go, iproute2 and nftables, and etcd and etcdctl for the step writes.
 # With WITH_RELEASE=1 the steps of load and idle cost also measure the last release, which shows whether a change has made a figure worse.
+# The steps curve and conditions then take over 20 minutes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
