@@ -10,7 +10,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 )
 
-// steadyProtocol has no streams. A replica that is no member lists it in identify, since it has no description.
+// steadyProtocol has no streams. Every replica lists it in identify: a follower has no description, and a joining member looks like a
+// follower until its description has arrived.
 func (r *Replica) steadyProtocol() protocol.ID {
 	return protocol.ID(namePrefix + r.cfg.Network + "/steady/1.0.0")
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -62,6 +63,23 @@ func TestSteadyWriterBatchesWhileAnotherMemberServesAFollowerOfAnEarlierRelease(
 		require.InDelta(t, 5*policy.RumorRate, writer.writeSteadily(t, 60), 1)
 		follower.kill()
 		time.Sleep(2 * time.Minute)
+		require.Equal(t, 5*60, writer.writeSteadily(t, 60))
+	})
+}
+
+func TestSteadyWriterDoesNotBatchForAMemberWhoseDescriptionIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		writer, server := c.start(), c.start()
+		c.connect(writer, server)
+		joiner := c.start(withFirstSync(time.Minute))
+		time.Sleep(30 * time.Second)
+		for _, n := range []*node{server, joiner} { // the joiner publishes its description only after a sync
+			n.bare.SetStreamHandler(n.syncProtocol(), func(s network.Stream) { _ = s.Reset() })
+		}
+		c.connect(server, joiner)
+		time.Sleep(5 * time.Second)
+		server.inLoop(t, func(l *loop) { require.False(t, l.view.IsMember(joiner.self)) })
 		require.Equal(t, 5*60, writer.writeSteadily(t, 60))
 	})
 }
