@@ -8,7 +8,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// takenGeneration is how many of the latest messages are always recognized.
+// takenGeneration is how many of the latest messages are recognized, unless they have aged.
 const takenGeneration = 1024
 
 // takenMessages maps the signatures of recent messages to their versions. It holds at most two generations of them. The zero
@@ -32,6 +32,13 @@ func (t *takenMessages) add(signature [64]byte, version wire.PushVersion) {
 		t.newer = map[[64]byte]wire.PushVersion{}
 	}
 	t.newer[signature] = version
+}
+
+// age forgets the older generation, so that two calls without a message in between release all memory.
+func (t *takenMessages) age() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.newer, t.older = nil, t.newer
 }
 
 // version returns the version of the message with that signature, or false if the message is not a recent one.

@@ -32,3 +32,15 @@ func TestTakenMessagesRecognizesTheLatestAndForgetsOldOnes(t *testing.T) {
 		require.False(t, found, "after message %d", n)
 	}
 }
+
+func TestTakenMessagesReleasesItsMemoryAfterAgeingTwice(t *testing.T) {
+	var taken takenMessages
+	signature, version := numberedMessage(1)
+	taken.add(signature, version)
+	taken.age()
+	_, found := taken.version(signature)
+	require.True(t, found)
+	taken.age()
+	require.Nil(t, taken.newer)
+	require.Nil(t, taken.older)
+}
