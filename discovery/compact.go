@@ -14,7 +14,7 @@ import (
 // A table of at least compactThreshold candidates is compacted every compactEvery. It cannot wait until no candidate is new, because
 // nodes pass those of a flood on to each other for an hour.
 const (
-	compactThreshold = 64
+	compactThreshold = 16
 	compactEvery     = 5 * time.Minute
 )
 

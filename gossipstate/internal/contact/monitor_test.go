@@ -2,8 +2,10 @@ package contact
 
 import (
 	"io"
+	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/require"
 
@@ -56,4 +58,15 @@ func TestContactRecordIsWrittenOnceAndSurvivesARestart(t *testing.T) {
 	restarted := startMonitor(t, written[0])
 	require.Equal(t, []string{"main"}, restarted.Memory().Held)
 	require.Equal(t, []string{"former"}, restarted.Abandoned(nil))
+}
+
+func TestShrinkReleasesTheListOfMembers(t *testing.T) {
+	m := startMonitor(t, nil)
+	m.members = make([]Member, 1000)
+	list := weak.Make(&m.members[0])
+	m.Update(View{Admitted: true, Members: m.members, Topics: []string{wire.Members}, Holds: func(wire.ID, string) bool { return true }})
+	m.Shrink()
+	runtime.GC()
+	require.Nil(t, list.Value())
+	runtime.KeepAlive(m)
 }
