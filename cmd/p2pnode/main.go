@@ -15,6 +15,7 @@ import (
 
 func main() {
 	hideSecretArguments()
+	postponeHeapProfile()
 	os.Exit(execute(os.Args[1:]))
 }
 
