@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	pool "github.com/libp2p/go-buffer-pool"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -46,17 +47,34 @@ func (f *filter) hides(topic string) bool {
 	return f.excludes(topic) && !f.gate.policy.Reads(f.peer, topic)
 }
 
-// drops reports whether a message must not pass. One from a reader never does: pubsub would record it as seen, and then
-// ignore the same message from a member.
-func (f *filter) drops(m *pb.Message) bool {
-	if !f.excludes(m.GetTopic()) {
-		return false
+// right is what a peer may do with the messages of a topic.
+type right int
+
+const (
+	takesPart right = iota
+	reads
+	none
+)
+
+func (f *filter) rightTo(topic string) right {
+	switch {
+	case !f.excludes(topic):
+		return takesPart
+	case f.inbound: // pubsub would record a reader's message as seen, and then ignore the same one from a member
+		return none
+	case f.gate.policy.Reads(f.peer, topic):
+		return reads
 	}
-	if f.inbound || f.hides(m.GetTopic()) || !f.gate.policy.Forwards(m.GetData()) {
+	return none
+}
+
+// passes reports whether a message with that data passes.
+func (f *filter) passes(r right, data []byte) bool {
+	if r == reads && f.gate.policy.Forwards(data) {
+		f.gate.earn(f, len(data))
 		return true
 	}
-	f.gate.earn(f, len(m.GetData()))
-	return false
+	return r == takesPart
 }
 
 func (f *filter) noteSubscription(topic string) {
@@ -70,25 +88,44 @@ func (f *filter) forward(encoded []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !bytes.Contains(encoded, []byte(f.gate.prefix)) { // the application's own traffic is not even decoded
-		_, err := f.write(protowire.AppendBytes(nil, encoded))
+		return f.send(encoded)
+	}
+	buffer := pool.Get(len(encoded))
+	defer pool.Put(buffer)
+	topic, r := "", takesPart // of the previous message
+	kept, rest, err := appendMessages(buffer[:0], encoded, func(next, data []byte) bool {
+		if string(next) != topic {
+			topic = string(next)
+			r = f.rightTo(topic)
+		}
+		return f.passes(r, data)
+	})
+	if err == nil && len(rest) > 0 {
+		kept, err = f.appendControl(kept, rest)
+	}
+	if err != nil {
 		return err
 	}
+	return f.send(kept)
+}
+
+// appendControl appends to kept what may pass of an encoded RPC that has no messages.
+func (f *filter) appendControl(kept, encoded []byte) ([]byte, error) {
 	if err := pb.ValidateRawRPCControlMessageSize(encoded, pubsub.DefaultMaxControlMessageSize); err != nil {
-		return err
+		return nil, err
 	}
 	var rpc pb.RPC
 	if err := proto.Unmarshal(encoded, &rpc); err != nil {
-		return err
+		return nil, err
 	}
 	rpc.Subscriptions = slices.DeleteFunc(rpc.Subscriptions, f.withhold)
-	rpc.Publish = slices.DeleteFunc(rpc.Publish, f.drops)
 	if c := rpc.Control; c != nil {
 		c.Ihave, c.Graft, c.Prune = visible(f, c.Ihave), visible(f, c.Graft), visible(f, c.Prune)
 		if f.inbound {
 			c.Ihave = slices.DeleteFunc(c.Ihave, func(m *pb.ControlIHave) bool { return f.excludes(m.GetTopicID()) })
 		}
 	}
-	return f.send(&rpc)
+	return proto.MarshalOptions{}.MarshalAppend(kept, &rpc)
 }
 
 func visible[T interface{ GetTopicID() string }](f *filter, messages []T) []T {
@@ -132,17 +169,18 @@ func (f *filter) refresh() {
 	if len(rpc.Subscriptions) > 0 && !f.inbound {
 		_ = f.stream.SetWriteDeadline(time.Now().Add(writeTimeout)) // that of pubsub's last write may have passed
 	}
-	if f.send(&rpc) != nil {
+	if encoded, err := proto.Marshal(&rpc); err != nil || f.send(encoded) != nil {
 		_ = f.stream.Reset() // pubsub then opens another
 	}
 }
 
-// send writes rpc unless it is empty.
-func (f *filter) send(rpc *pb.RPC) error {
-	encoded, err := proto.Marshal(rpc)
-	if err != nil || len(encoded) == 0 {
-		return err
+// send writes an encoded RPC with its length, unless it is empty.
+func (f *filter) send(encoded []byte) error {
+	if len(encoded) == 0 {
+		return nil
 	}
-	_, err = f.write(protowire.AppendBytes(nil, encoded))
+	buffer := pool.Get(protowire.SizeBytes(len(encoded)))
+	defer pool.Put(buffer)
+	_, err := f.write(protowire.AppendBytes(buffer[:0], encoded))
 	return err
 }
