@@ -28,7 +28,9 @@ func FuzzMessagesAreReadAsPubsubReadsThem(f *testing.F) {
 	} {
 		f.Add(slices.Concat(encodeField(messageField, open), subscription, encodeField(messageField, message...)))
 	}
-	passes := func(topic, data []byte) bool { return string(topic) != "hidden" && !bytes.Equal(data, []byte("secret")) }
+	passes := func(topic, data []byte) bool {
+		return string(topic) != "hidden" && !bytes.Equal(data, []byte("secret"))
+	}
 	f.Fuzz(func(t *testing.T, encoded []byte) {
 		kept, rest, err := appendMessages(nil, encoded, passes)
 		var want, got pb.RPC
