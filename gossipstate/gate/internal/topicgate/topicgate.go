@@ -137,7 +137,7 @@ type outbound struct {
 
 func (s *outbound) Write(b []byte) (int, error) {
 	if s.filter.gate.policy.Throttles(s.filter.peer) {
-		time.Sleep(headStart)
+		s.filter.gate.policy.Pause(s.filter.peer, headStart)
 	}
 	rest := b
 	if len(s.partial) > 0 {
