@@ -22,8 +22,9 @@
 //
 // A bbolt transaction syncs twice, and rewrites whole pages with whatever else they hold. A commit therefore only adds a record to the
 // file <path>.redo and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB or 1,024 changed
-// records, or deletes 1 MiB, before a read, and for a commit that is large or that the log fails to take. [Store.Close] applies and
-// removes the log; after a crash, [Open] does. A file that is mostly empty after a checkpoint is replaced by a compact copy.
+// records, or deletes 1 MiB, or has 64 KiB after five minutes, before a read, and for a commit that is large or that the log fails to
+// take. [Store.Close] applies and removes the log; after a crash, [Open] does. A file that is mostly empty after a checkpoint is replaced by
+// a compact copy.
 //
 // Open also applies <path>.log, which release 0.4 leaves after a crash. A log that is deleted or truncated while the store is
 // open is replaced: see [Store.RepairLog].

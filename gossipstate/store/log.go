@@ -40,6 +40,10 @@ const (
 	maxOperations = 1024
 	// maxUnused keeps a staggered period long enough to be worth its checkpoint (guess).
 	maxUnused = 7.0 / 8
+
+	// The records since the last checkpoint stay in memory. After maxPeriod, more than maxIdleBytes are worth a checkpoint (guesses).
+	maxPeriod    = 5 * time.Minute
+	maxIdleBytes = 64 << 10
 )
 
 // logID is random. The bbolt file names the ID of its log.
@@ -67,6 +71,8 @@ type redoLog struct {
 	stagger bool    // see options
 	full    bool    // add has asked for a checkpoint because the period is over
 	unused  float64 // the fraction of logSize and maxOperations that this period leaves out
+
+	restarted time.Time // when the period began
 
 	path      string
 	damagedAt time.Time // when Open found a defect in it; zero if there is none
@@ -183,10 +189,15 @@ func (l *redoLog) restart() {
 	if l.unused = 0; l.stagger && !l.full {
 		l.unused = maxUnused * mathrand.Float64()
 	}
-	l.full = false
+	l.full, l.restarted = false, time.Now()
 	if l.pending, l.freed, l.count = nil, 0, 0; l.file != nil {
 		l.offset = logBlock
 	}
+}
+
+// holdsIdleMemory reports whether the log keeps many records in memory, and fills too slowly to release them soon.
+func (l *redoLog) holdsIdleMemory() bool {
+	return len(l.pending) > maxIdleBytes && time.Since(l.restarted) > maxPeriod
 }
 
 func (l *redoLog) close() {

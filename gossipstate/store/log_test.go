@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -362,6 +363,30 @@ func TestAFullLogStartsAgain(t *testing.T) {
 	require.NoError(t, s.release())
 	require.Len(t, diskOf(t, s).log, logSize)
 	require.Len(t, load(t, openAt(t, s.path), "main")[0].Entries, commits)
+}
+
+func TestAnIdleStoreReleasesALargeLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := loggedStore(t)
+		_, db := instrument(s)
+		checkpointsAfter := func(d time.Duration) int {
+			time.Sleep(d)
+			repaired, err := s.RepairLog()
+			require.NoError(t, err)
+			require.False(t, repaired)
+			return db.updates
+		}
+		large := strings.Repeat("v", maxIdleBytes/2)
+		require.NoError(t, s.Commit([]Write{put("other", owner(1), 1, entry("a", large, 1), entry("b", large, 1))}))
+		require.Zero(t, checkpointsAfter(maxPeriod))
+		require.Equal(t, 1, checkpointsAfter(time.Second))
+		require.Nil(t, s.log.pending)
+
+		require.NoError(t, s.Commit([]Write{put("other", owner(1), 2, entry("c", "small", 2))}))
+		require.Equal(t, 1, checkpointsAfter(2*maxPeriod), "a small log is not worth a checkpoint")
+		require.NoError(t, s.release())
+		require.Len(t, load(t, openAt(t, s.path), "other")[0].Entries, 3)
+	})
 }
 
 // The records are so small that the log has space for all of them.
