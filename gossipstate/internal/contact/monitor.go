@@ -109,8 +109,13 @@ func (m *Monitor) ReadMembers() ([]Member, []liveness.Member) {
 	return m.members, m.neighbours
 }
 
-// Shrink releases the memory of forgotten members. The Tracker's buffers point into the list of members, and would keep it.
-func (m *Monitor) Shrink() { m.members, m.holders, m.live = nil, nil, nil }
+// Shrink releases the memory of forgotten members.
+func (m *Monitor) Shrink() {
+	m.members = nil
+	if m.Tracker != nil {
+		m.holders, m.live = nil, nil // they point into the list of members, and would keep it
+	}
+}
 
 // NoteTopics remembers the topics that members list. membership is a number that changes whenever the members may have.
 func (m *Monitor) NoteTopics(membership uint64, listed func() map[string]bool) {
