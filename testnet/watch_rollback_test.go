@@ -64,19 +64,21 @@ command = ["sh", "-c", 'echo $P2PNODE_CHANGE $P2PNODE_NAME $(cat) >>"$0"', %q]
 	}
 
 	n.terminate("n2")
-	n.kill("n1")
+	n.terminate("n1") // after a crash, it might not have stored k/mark, which n2 must get back from it
 	require.NoError(t, os.WriteFile(n.storeOf("n2"), older, 0o600))
 	n.startAlone("n2")
 	fresh := watch(client.Config{RequireCurrent: true})
-	n.set("n2", "k/mark", "2")
-	awaitRun("put k/mark 2") // a write on the node itself does not wait
+	n.set("n2", "k/own", "1")
+	awaitRun("put k/own 1") // a write on the node itself does not wait
 	n.restart("n1")
-	require.Equal(t, "put k/mark 2", <-resumed)
-	require.Equal(t, "put k/changed new", <-fresh)
+	require.Equal(t, "put k/own 1", <-resumed)
+	for _, want := range []string{"put k/changed new", "put k/created new", "put k/mark 1", "put k/own 1", "synced"} {
+		require.Equal(t, want, <-fresh)
+	}
 
 	n.set("n1", "k/last", "1")
 	require.Equal(t, "put k/last 1", <-resumed)
-	require.NotRegexp(t, "old|del k/c", strings.TrimPrefix(awaitRun("put k/last 1"), before))
+	require.NotRegexp(t, "old|del k/[cm]", strings.TrimPrefix(awaitRun("put k/last 1"), before))
 }
 
 func TestMemberWatchLosesNoMemberWhenTheDiskIsLost(t *testing.T) {
