@@ -18,7 +18,7 @@ type File struct {
 	lostHeader error
 	beside     *flock.Flock // nil if the file itself is locked; see open
 
-	writing     sync.Mutex // held during a write, a rewrite and Close
+	writing     sync.Mutex // held during a write, a rewrite, a release of pages and Close
 	renamed     bool       // the directory has not been synced since a rewrite
 	shrinkAfter time.Time  // set when a shrink has failed
 
@@ -110,9 +110,17 @@ const releaseDelay = 100 * time.Millisecond
 // releaseSoon saves memory: a transaction may read many pages, and no other may follow for hours.
 func (f *File) releaseSoon() {
 	if !f.releasing.Swap(true) {
-		time.AfterFunc(releaseDelay, func() {
-			f.releasing.Store(false)
-			_ = f.view(releasePages) // the transaction prevents a remap of the file
-		})
+		time.AfterFunc(releaseDelay, f.releaseBetweenWrites)
 	}
+}
+
+// releaseBetweenWrites never overlaps a write. While a read transaction is open, bbolt cannot reuse the pages that
+// writes have freed, and on a full disk it has no others.
+func (f *File) releaseBetweenWrites() {
+	f.releasing.Store(false)
+	if !f.writing.TryLock() {
+		return // Update schedules another release
+	}
+	defer f.writing.Unlock()
+	_ = f.view(releasePages) // the transaction prevents a remap of the file
 }

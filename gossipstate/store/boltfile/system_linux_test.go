@@ -49,3 +49,21 @@ func TestMappedPagesAreReleased(t *testing.T) {
 		}
 	})
 }
+
+// A write beside a read transaction needs new pages, which a full disk does not have.
+func TestPagesAreReleasedOnlyBetweenWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFile(t)
+		fill(t, f, 0, 128, 60_000)
+		requireCount(t, f, 128)
+		reads := f.db.Stats().TxN
+		require.NoError(t, f.Update(func(*bbolt.Tx) error {
+			time.Sleep(2 * releaseDelay)
+			require.Equal(t, reads, f.db.Stats().TxN, "a read transaction has begun during the write")
+			return nil
+		}))
+		require.Positive(t, mappedKiB(t, f.path))
+		time.Sleep(2 * releaseDelay)
+		require.Zero(t, mappedKiB(t, f.path), "the release follows the write")
+	})
+}
