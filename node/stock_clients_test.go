@@ -171,7 +171,8 @@ func TestRestartedSubscriberReceivesRumors(t *testing.T) {
 		ps, err := pubsub.NewGossipSub(ctx, unclosingHost{h})
 		require.NoError(t, err)
 		sub := subscribe(t, ps, mainTopic)
-		first.accept(t, h)
+		// One address gives one connection. With two, both dials may complete.
+		require.NoError(t, h.Connect(deadline(t), peer.AddrInfo{ID: first.Info().ID, Addrs: first.Info().Listen[:1]}))
 		first.writeUntilHeard(t, sub)
 
 		disconnectPrevious()
