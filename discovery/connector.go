@@ -23,9 +23,9 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/discovery/redial"
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
 )
 
 // dialTimeout bounds the dial of all addresses of one candidate. The transports try them in sequence, for 5 s each.

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
 // LockInfo is the content of the LOCK file in a data directory. It describes the process that holds the lock, or one that

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/faultnet"
+	"github.com/p2pnode/p2pnode/node/faultnet"
 )
 
 // Add starts one more node with the settings of n1, and waits until it is ready. During a partition, it is on the side of n1. If the

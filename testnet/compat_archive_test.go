@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/faultnet"
+	"github.com/p2pnode/p2pnode/node/faultnet"
 )
 
 // notPacked are the files of one run, and peers.json: other programs may be listening on the ports that it names.

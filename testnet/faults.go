@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/testnet/faultnet"
+	"github.com/p2pnode/p2pnode/node/faultnet"
 )
 
 // Limits of Delay and Loss. Beyond them no connection survives, which is what Partition is for.

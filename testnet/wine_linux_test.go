@@ -123,7 +123,7 @@ func startWine(t *testing.T) wine {
 	w := wine{dir: t.TempDir(), token: rand.Text()}
 	for _, args := range [][]string{
 		{"build", "-o", w.dir, "../cmd/p2pnode", "../docs/subscribe"},
-		{"test", "-vet=off", "-c", "-o", w.dir, "../gossipstate/errno"},
+		{"test", "-vet=off", "-c", "-o", w.dir, "../bootstrap/errno"},
 	} {
 		_, err := runIn(".", "env", append([]string{"GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0", "go"}, args...)...)
 		require.NoError(t, err)

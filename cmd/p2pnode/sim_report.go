@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/chart"
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
 	"github.com/p2pnode/p2pnode/node"
 )

@@ -7,7 +7,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // Tracker collects the changes under a prefix, for one goroutine that maintains an index of those keys.

@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // relay answers with a stream: it gives every item of seq to send, and a ping in every pause, until seq ends, the

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
 // probeTimeout bounds the dial that checks whether a socket is still in use. A stale socket refuses it immediately.

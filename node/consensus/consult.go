@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // standInAfter is how long a voter waits for the leader's keys before it publishes a change itself (guess: many rumor delays).

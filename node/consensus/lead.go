@@ -11,9 +11,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 var (

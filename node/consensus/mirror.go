@@ -13,9 +13,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // readCache is the merged content of the voters' keys. It is immutable. Within one group, service.readCache never goes back.

@@ -16,8 +16,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/fsm"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // fetchRetry is the pause after no voter could supply a record.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // All are guesses.

@@ -7,7 +7,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/p2pnode/p2pnode/node/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // change is the latest value of a key.

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (

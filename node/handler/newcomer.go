@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // Both are guesses.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/p2pnode/p2pnode/node/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // maxWaiting bounds a queue (guess).

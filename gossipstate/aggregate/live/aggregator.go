@@ -18,9 +18,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate/internal/estimate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 var (

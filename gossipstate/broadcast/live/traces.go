@@ -11,9 +11,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/eventlog"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // storeEvery is the shortest time between two writes of the file while events only arrive. The replica's store holds those too. A guess.

@@ -21,9 +21,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // Config configures Rings. Start from DefaultConfig.

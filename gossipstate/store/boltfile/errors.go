@@ -7,7 +7,7 @@ import (
 
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 )
 
 var (

@@ -21,7 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/robustio"
 	"go.etcd.io/bbolt"
 
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 )
 
 const (

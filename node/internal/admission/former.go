@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
 

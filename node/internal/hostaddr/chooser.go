@@ -13,8 +13,8 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )

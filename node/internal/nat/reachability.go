@@ -23,8 +23,8 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Values of Reachability.Status.

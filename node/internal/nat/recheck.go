@@ -24,8 +24,8 @@ import (
 	"github.com/multiformats/go-multistream"
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // Limits of the rechecks. All are guesses.

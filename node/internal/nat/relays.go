@@ -22,8 +22,8 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
 )
 
 // The times are guesses.

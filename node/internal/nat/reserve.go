@@ -19,7 +19,7 @@ import (
 	"github.com/multiformats/go-multistream"
 	"github.com/quic-go/quic-go"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 

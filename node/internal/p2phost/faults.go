@@ -16,7 +16,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/quic-go/quic-go"
 
-	"github.com/p2pnode/p2pnode/testnet/faultnet"
+	"github.com/p2pnode/p2pnode/node/faultnet"
 )
 
 // FaultyTransports returns the constructor of a TCP transport, and the option for QUIC, that send all traffic through faults.

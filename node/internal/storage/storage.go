@@ -12,10 +12,10 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/p2pnode/p2pnode/gossipstate/errno"
+	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
+	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 

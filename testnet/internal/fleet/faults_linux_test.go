@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/p2pnode/p2pnode/testnet/faultnet"
+	"github.com/p2pnode/p2pnode/node/faultnet"
 )
 
 type fault string

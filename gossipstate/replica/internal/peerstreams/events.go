@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // requestOutbound asks pubsub to open its stream, if the peer has written and is not written to.

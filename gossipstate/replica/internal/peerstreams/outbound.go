@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // outbound is the stream on which pubsub writes to a peer.

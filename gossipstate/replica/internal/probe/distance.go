@@ -19,7 +19,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multistream"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // samples is how many round trips a measurement takes. It keeps the shortest, because queues only add time. Guess.

@@ -17,8 +17,8 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/wait"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/internal/wait"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 const (

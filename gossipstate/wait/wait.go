@@ -1,4 +1,6 @@
-// Package wait holds the sleep and the wake-up signal that the packages under node share.
+// Package wait holds a sleep that a context ends, and a wake-up signal.
+//
+// Not a supported API: it may change in any release.
 package wait
 
 import (
