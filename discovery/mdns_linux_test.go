@@ -12,6 +12,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/testkit/need"
 )
 
 const inNamespace = "P2PNODE_TEST_IN_NETWORK_NAMESPACE"
@@ -30,11 +32,11 @@ func enterNamespace(t *testing.T) bool {
 		}
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
-			t.Skipf("this machine gives no network namespace: %v", err)
+			need.Missing(t, "this machine gives no network namespace: %v", err)
 		}
 		require.NoErrorf(t, err, "%s", out)
 		if strings.Contains(string(out), "--- SKIP") {
-			t.Skipf("%s", out)
+			need.Missing(t, "%s", out)
 		}
 		return false
 	}
@@ -44,7 +46,7 @@ func enterNamespace(t *testing.T) bool {
 		{"route", "add", "224.0.0.0/4", "dev", "lo"},
 	} {
 		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
-			t.Skipf("ip %v: %v: %s", args, err, out)
+			need.Missing(t, "ip %v: %v: %s", args, err, out)
 		}
 	}
 	return true

@@ -24,8 +24,9 @@ import (
 
 func TestMain(m *testing.M) {
 	// .ci/test passes these on for other packages, and the command would warn that it does not know them.
-	os.Unsetenv("P2PNODE_TEST_RELEASES")
-	os.Unsetenv("P2PNODE_TEST_SEED")
+	for _, name := range []string{"BINARY", "RELEASES", "SEED", "SKIPS"} {
+		os.Unsetenv("P2PNODE_TEST_" + name)
+	}
 	testscript.Main(m, map[string]func(){"p2pnode": main, "timeout": timeout})
 }
 

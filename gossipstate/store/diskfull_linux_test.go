@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/testnet/testkit/need"
 )
 
 // TestAFullDisk runs itself again in a new user and mount namespace, where it may mount a small file system.
@@ -38,7 +39,7 @@ func TestAFullDisk(t *testing.T) {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
-		t.Skipf("no namespace to mount a small file system in: %v", err)
+		need.Missing(t, "no namespace to mount a small file system in: %v", err)
 	}
 	require.NoError(t, cmd.Wait(), "%s", &out)
 	require.Contains(t, out.String(), "--- PASS: TestAFullDisk")

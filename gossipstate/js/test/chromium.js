@@ -12,6 +12,7 @@ const executablePath = process.env.CHROMIUM ??
   process.env.PATH.split(delimiter).flatMap((dir) => [join(dir, 'chromium'), join(dir, 'chromium-browser')]).find(existsSync)
 
 export const skip = !executablePath && 'chromium is not on PATH, and CHROMIUM does not name it'
+if (skip && process.env.CI === 'true') throw new Error(`${skip}; with CI=true, no test is skipped for that`)
 
 /** source holds the options of esbuild that name the page's script. The page can reach only loopback and otherHosts. */
 export async function startBrowser(defer, source, otherHosts = []) {

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/testnet/testkit/need"
 	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
@@ -27,9 +28,10 @@ const instances = 100
 // writes config to the file conf, after filling in the ports, and returns the program's address.
 func startClient(t *testing.T, config, program string, args ...string) string {
 	t.Helper()
-	if _, err := exec.LookPath(program); err != nil || testing.Short() {
-		t.Skipf("needs %s, and is not short", program)
+	if testing.Short() {
+		t.Skip("starts " + program)
 	}
+	need.Programs(t, program)
 	t.Parallel()
 	own, web := porttest.Reserve(t), porttest.Reserve(t)
 	var all []service.Update

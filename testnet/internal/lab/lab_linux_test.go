@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/testkit/need"
 )
 
 func public(t *testing.T, n int) *Lab {
 	t.Helper()
 	if err := Available(); err != nil {
-		t.Skip(err)
+		need.Missing(t, "%v", err)
 	}
 	l, err := New(n)
 	require.NoError(t, err)

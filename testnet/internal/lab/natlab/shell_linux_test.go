@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/testnet/internal/lab"
+	"github.com/p2pnode/p2pnode/testnet/testkit/need"
 )
 
 func testShell(t *testing.T, kinds ...string) (*shell, *strings.Builder) {
 	t.Helper()
 	if err := lab.Available(); err != nil {
-		t.Skip(err)
+		need.Missing(t, "%v", err)
 	}
 	out := &strings.Builder{}
 	s, err := newShell(kinds, nil, out)

@@ -20,6 +20,7 @@ const executablePath = process.env.CHROMIUM ??
   process.env.PATH.split(delimiter).flatMap((dir) => [join(dir, 'chromium'), join(dir, 'chromium-browser')]).find(existsSync)
 
 export const skip = !executablePath && 'chromium is not on PATH, and CHROMIUM does not name it'
+if (skip && process.env.CI === 'true') throw new Error(`${skip}; with CI=true, no test is skipped for that`)
 
 /** The header of Bitcoin's first block, without its nonce. */
 export const HEADER = `01000000${'0'.repeat(64)}3ba3edfd7a7b12b27ac72c3e67768f617fc81bc3888a51323a9fb8aa4b1e5e4a29ab5f49ffff001d`
