@@ -105,26 +105,23 @@ func TestMembersPublishTheirAddressesAndProtocolVersion(t *testing.T) {
 }
 
 func TestHealthWarnsOfAFunctionThatIgnoresItsTimeout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits until a call is abandoned")
-	}
 	t.Parallel()
-	release := make(chan struct{})
-	stuck := func(context.Context, string, string) (string, error) { <-release; return "", nil }
-	work := &WorkOptions{Funcs: map[string]WorkFunc{"fetch": {Item: stuck, Timeout: time.Millisecond}}}
-	n, err := Start(t.Context(), DefaultConfig(ProfileLocal), Options{Work: work, keySource: testseed.Reader(t)})
-	require.NoError(t, err)
-	defer n.Close()
-	_, err = n.topics.All()[0].Pool.Submit(t.Context(), nonce.Job{
-		Kind: "exec", Payload: nonce.Program{Name: "fetch", Verify: 1}.Payload(), Items: []string{"a"}, Stop: nonce.All,
-	})
-	require.NoError(t, err)
-	warns := func() bool {
-		return slices.ContainsFunc(n.Health(t.Context()), func(c Check) bool {
-			return c.Status == CheckWarn && strings.Contains(c.Detail, "of the function fetch")
+	onLoopback(t, func(t *testing.T, net *loopback) {
+		release := make(chan struct{})
+		stuck := func(context.Context, string, string) (string, error) { <-release; return "", nil }
+		work := &WorkOptions{Funcs: map[string]WorkFunc{"fetch": {Item: stuck, Timeout: time.Millisecond}}}
+		n := net.startWith(DefaultConfig(ProfileLocal), Options{Work: work})
+		_, err := n.topics.All()[0].Pool.Submit(t.Context(), nonce.Job{
+			Kind: "exec", Payload: nonce.Program{Name: "fetch", Verify: 1}.Payload(), Items: []string{"a"}, Stop: nonce.All,
 		})
-	}
-	require.Eventually(t, warns, time.Minute, 50*time.Millisecond)
-	close(release)
-	require.Eventually(t, func() bool { return !warns() }, time.Minute, 50*time.Millisecond)
+		require.NoError(t, err)
+		warns := func() bool {
+			return slices.ContainsFunc(n.Health(t.Context()), func(c Check) bool {
+				return c.Status == CheckWarn && strings.Contains(c.Detail, "of the function fetch")
+			})
+		}
+		require.Eventually(t, warns, time.Minute, 50*time.Millisecond)
+		close(release)
+		require.Eventually(t, func() bool { return !warns() }, time.Minute, 50*time.Millisecond)
+	})
 }

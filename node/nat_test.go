@@ -102,49 +102,47 @@ func TestMemberRelayRefusesReservationsOfNonMembers(t *testing.T) {
 
 func TestNodeUsesNonMemberRelayIfMembersRefuseAReservation(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for a relay reservation in real time")
-	}
-	member := start(t, relaying(t))
-	member.host.SetStreamHandler(proto.ProtoIDv2Hop, func(s network.Stream) { s.Reset() })
-	a := start(t, relayed(t, "a", member.address()))
-	a.awaitPeer(t, member.Info().ID, func(p Peer) bool { return len(p.Mesh) > 0 })
-	stranger, _ := strangersRelay(t)
-	require.NoError(t, a.host.Connect(t.Context(), *host.InfoFromHost(stranger)))
-	awaitRelay(t, a, stranger.ID())
+	onLoopback(t, func(t *testing.T, net *loopback) {
+		member := net.start(relaying(t))
+		member.host.SetStreamHandler(proto.ProtoIDv2Hop, func(s network.Stream) { s.Reset() })
+		a := net.start(relayed(t, "a", member.address()))
+		a.awaitPeer(t, member.Info().ID, func(p Peer) bool { return len(p.Mesh) > 0 })
+		stranger, _ := net.strangersRelay()
+		require.NoError(t, a.host.Connect(t.Context(), *host.InfoFromHost(stranger)))
+		awaitRelay(t, a, stranger.ID())
+	})
 }
 
 func TestStateConvergesThroughLimitedNonMemberRelay(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for a relay reservation in real time")
-	}
-	stranger, relay := strangersRelay(t)
-	a := start(t, relayed(t, "a", relay))
-	awaitRelay(t, a, stranger.ID())
-	b := start(t, relayed(t, "b", a.WithSecret(a.through(relay))))
-	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed })
-	require.Equal(t, network.Limited, b.host.Network().Connectedness(a.Info().ID))
-	require.Eventually(t, func() bool { // they monitor each other
-		members, err := b.Replica().Members(t.Context())
-		require.NoError(t, err)
-		return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == a.Info().ID && m.Neighbour })
-	}, time.Minute, 20*time.Millisecond, "beats cross it")
-	began := time.Now()
-	for i := range 100 {
-		_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("key/%d", i), []byte("value"), replica.WriteOptions{})
-		require.NoError(t, err)
-	}
-	b.awaitValue(t, "key/99", "value")
-	t.Logf("100 keys have crossed it after %v", time.Since(began))
+	onLoopback(t, func(t *testing.T, net *loopback) {
+		stranger, relay := net.strangersRelay()
+		a := net.start(relayed(t, "a", relay))
+		awaitRelay(t, a, stranger.ID())
+		b := net.start(relayed(t, "b", a.WithSecret(a.through(relay))))
+		b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed })
+		require.Equal(t, network.Limited, b.host.Network().Connectedness(a.Info().ID))
+		require.Eventually(t, func() bool { // they monitor each other
+			members, err := b.Replica().Members(t.Context())
+			require.NoError(t, err)
+			return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == a.Info().ID && m.Neighbour })
+		}, time.Minute, 20*time.Millisecond, "beats cross it")
+		began := time.Now()
+		for i := range 100 {
+			_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("key/%d", i), []byte("value"), replica.WriteOptions{})
+			require.NoError(t, err)
+		}
+		b.awaitValue(t, "key/99", "value")
+		t.Logf("100 keys have crossed it after %v", time.Since(began))
 
-	// Write more than the relay allows on one connection.
-	large := strings.Repeat("x", 60<<10)
-	for i := range 5 {
-		_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("large/%d", i), []byte(large), replica.WriteOptions{})
-		require.NoError(t, err)
-	}
-	for i := range 5 {
-		b.awaitValue(t, fmt.Sprintf("large/%d", i), large)
-	}
+		// Write more than the relay allows on one connection.
+		large := strings.Repeat("x", 60<<10)
+		for i := range 5 {
+			_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("large/%d", i), []byte(large), replica.WriteOptions{})
+			require.NoError(t, err)
+		}
+		for i := range 5 {
+			b.awaitValue(t, fmt.Sprintf("large/%d", i), large)
+		}
+	})
 }

@@ -52,20 +52,19 @@ func TestDamagedPeerCacheDoesNotPreventStart(t *testing.T) {
 
 func TestTheAgeOfTheLastAdvertisementIsExported(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for the first DHT advertisement in real time")
-	}
-	a := start(t, localConfig(t, "a"))
-	cfg := localConfig(t, "b")
-	cfg.Network.Bootstrap = []string{a.address()}
-	b := start(t, cfg)
-	exported := func() bool {
-		for _, m := range b.Metrics() {
-			if strings.HasSuffix(m.Name, "_last_advertise_age_seconds") {
-				return m.Value >= 0 && m.Value < 60
+	onLoopback(t, func(t *testing.T, net *loopback) {
+		a := net.start(localConfig(t, "a"))
+		cfg := localConfig(t, "b")
+		cfg.Network.Bootstrap = []string{a.address()}
+		b := net.start(cfg)
+		exported := func() bool {
+			for _, m := range b.Metrics() {
+				if strings.HasSuffix(m.Name, "_last_advertise_age_seconds") {
+					return m.Value >= 0 && m.Value < 60
+				}
 			}
+			return false
 		}
-		return false
-	}
-	require.Eventually(t, exported, time.Minute, 20*time.Millisecond)
+		require.Eventually(t, exported, time.Minute, 20*time.Millisecond)
+	})
 }

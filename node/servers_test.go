@@ -51,30 +51,29 @@ func TestRelayAtAPrivateAddressIsUsedUnlessItIsHidden(t *testing.T) {
 
 func TestStaticRelayServesAPrivateNetworkAndReadsNothing(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for the gate's timeout in real time")
-	}
-	relay, addr := strangersRelay(t)
-	cfg := relayed(t, "a")
-	cfg.Network.Private, cfg.Network.StaticRelays = true, []string{addr + " # a friend's"}
-	a := start(t, cfg)
-	a.awaitCheck(t, "relay", CheckOK, "reservation")
-	s, err := relay.NewStream(deadline(t), a.Info().ID, replica.SyncProtocol("test"))
-	require.NoError(t, err)
+	onLoopback(t, func(t *testing.T, net *loopback) {
+		relay, addr := net.strangersRelay()
+		cfg := relayed(t, "a")
+		cfg.Network.Private, cfg.Network.StaticRelays = true, []string{addr + " # a friend's"}
+		a := net.start(cfg)
+		a.awaitCheck(t, "relay", CheckOK, "reservation")
+		s, err := relay.NewStream(deadline(t), a.Info().ID, replica.SyncProtocol("test"))
+		require.NoError(t, err)
 
-	token, err := a.CreateInvite(t.Context(), InviteOptions{})
-	require.NoError(t, err)
-	cfg = relayed(t, "b")
-	cfg.Network.Invite = token.Encode()
-	b := start(t, cfg)
-	require.NoError(t, b.Replica().AwaitSync(deadline(t)))
-	require.NoError(t, b.stop())
-	cfg.Network.Invite = "" // the node remembers the relay
-	start(t, cfg).awaitCheck(t, "relay", CheckOK, "reservation")
+		token, err := a.CreateInvite(t.Context(), InviteOptions{})
+		require.NoError(t, err)
+		cfg = relayed(t, "b")
+		cfg.Network.Invite = token.Encode()
+		b := net.start(cfg)
+		require.NoError(t, b.Replica().AwaitSync(deadline(t)))
+		require.NoError(t, b.stop())
+		cfg.Network.Invite = "" // the node remembers the relay
+		net.start(cfg).awaitCheck(t, "relay", CheckOK, "reservation")
 
-	_, err = s.Read(make([]byte, 1))
-	require.ErrorIs(t, err, &network.StreamError{Remote: true, ErrorCode: network.StreamGated})
-	require.False(t, s.Conn().IsClosed())
+		_, err = s.Read(make([]byte, 1))
+		require.ErrorIs(t, err, &network.StreamError{Remote: true, ErrorCode: network.StreamGated})
+		require.False(t, s.Conn().IsClosed())
+	})
 }
 
 func TestMembersMeetThroughDifferentServersOfOneDHT(t *testing.T) {

@@ -32,23 +32,23 @@ func TestValueSetWhileConnectingReachesThePeer(t *testing.T) {
 				from, to = b, a
 			}
 			connect := func() { c.connect(from, to) }
-			set := func() {
+			set := func() (peersSent int) {
 				w, err := a.topic(t).Set(context.Background(), "color", []byte("teal"), WriteOptions{})
 				require.NoError(t, err)
 				require.NotZero(t, w.Value.Version)
-				require.GreaterOrEqual(t, w.PeersSent, 0)
+				return w.PeersSent
 			}
 			switch rng.IntN(3) {
 			case 0:
 				connect()
 				set()
 			case 1:
-				set()
+				require.Zero(t, set(), "it has no peer to send the value to")
 				connect()
 			case 2:
 				var both sync.WaitGroup
 				both.Go(connect)
-				both.Go(set)
+				both.Go(func() { set() })
 				both.Wait()
 			}
 			within(t, 3*time.Second, fmt.Sprintf("run %d: b has the value", run), func() bool { return b.get(t, "color") == "teal" })
