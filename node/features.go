@@ -20,7 +20,7 @@ import (
 // order of the list.
 func (n *Node) makeFeatures() {
 	n.monitor = members.Monitor{
-		Host: n.host, Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, IsOpen: n.isOpen,
+		Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, IsOpen: n.isOpen,
 	}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{

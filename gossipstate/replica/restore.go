@@ -146,7 +146,7 @@ func (rs *Restoration) Keys(ctx context.Context, topic string) (keys RestoredKey
 		target.State.RaiseDroppedClock(rs.saved[topic].DroppedClock)
 		target.State.RaiseDroppedOwnedClock(rs.saved[topic].DroppedOwnedClock)
 	})
-	if err = errors.Join(stopped, rs.r.explainQuota(ctx, err)); err != nil || rs.backup.DryRun {
+	if err = errors.Join(stopped, err); err != nil || rs.backup.DryRun {
 		return keys, err
 	}
 	return keys, rs.r.flushStore(ctx) // for the dropped clocks

@@ -90,7 +90,7 @@ func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
 		return Adopted{}, err
 	}
 	stopped := a.r.do(ctx, func(t *loop) { adopted, err = a.commit(t, time.Now()) })
-	if err = errors.Join(stopped, a.r.explainQuota(ctx, err)); err != nil || a.backup.DryRun {
+	if err = errors.Join(stopped, err); err != nil || a.backup.DryRun {
 		return adopted, err
 	}
 	return adopted, a.r.flushStore(ctx) // for the dropped clocks

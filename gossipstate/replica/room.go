@@ -31,8 +31,6 @@ type Room struct {
 	Quotas []Quota // one for each configured topic, in the configured order
 	// Members is the quota on the topic members. An authority keeps its access list there.
 	Members Quota
-	// Limiting are the members whose limits are below this node's, and so lower its quotas. They are sorted by owner.
-	Limiting []LimitingMember
 }
 
 // FullMember is a member whose memory for state is full.
@@ -52,7 +50,7 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 		room = Room{
 			Used: t.view.Memory.Footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(lacking),
 			RefusesEstablished: slices.ContainsFunc(lacking, t.view.Established),
-			Limiting:           limitingMembers(t.view), Members: quotaOf(t.view, t.view.Members()),
+			Members:            quotaOf(t.view, t.view.Members()),
 		}
 		for _, m := range t.view.RefusingMembers() {
 			room.RefusedBy = append(room.RefusedBy, FullMember{ID: PeerOf(m.ID), Name: m.Name, Limit: m.Limit})
@@ -78,7 +76,7 @@ func quotaOf(view *holder.View, tt *holder.Topic) Quota {
 type Quota struct {
 	Topic          string
 	Entries, Bytes int
-	Max            wire.Limits // the smallest limits among the members; the zero value means the base limits
+	Max            wire.Limits // the quota; the zero value means the base limits
 }
 
 // Limits returns the size up to which this node's state may grow.

@@ -55,18 +55,6 @@ func TestSteadyWriterBatchesWhileAMemberDoesNotAdvertiseTheRate(t *testing.T) {
 	})
 }
 
-func TestSteadyWriterBatchesWhileAnotherMemberServesAFollowerOfAnEarlierRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		writer, _, follower := feedOfOpenNetwork(t)
-		follower.bare.RemoveStreamHandler(follower.steadyProtocol())
-		time.Sleep(5 * time.Second)
-		require.InDelta(t, 5*policy.RumorRate, writer.writeSteadily(t, 60), 1)
-		follower.kill()
-		time.Sleep(2 * time.Minute)
-		require.Equal(t, 5*60, writer.writeSteadily(t, 60))
-	})
-}
-
 func TestSteadyWriterDoesNotBatchForAMemberWhoseDescriptionIsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

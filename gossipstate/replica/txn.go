@@ -72,7 +72,7 @@ func (t *Topic) Transact(ctx context.Context, txn Txn) (TxnResult, error) {
 		return TxnResult{}, err
 	}
 	if _, err := t.commitWrite(ctx, &ownWrite{txn: x, done: make(chan struct{})}); err != nil {
-		return TxnResult{}, t.r.explainQuota(ctx, err)
+		return TxnResult{}, err
 	}
 	slices.Sort(x.result.Created)
 	slices.Sort(x.result.Updated)

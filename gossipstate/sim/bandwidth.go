@@ -24,12 +24,6 @@ func (l *line) pass(at time.Duration, bytes int) time.Duration {
 	return l.free
 }
 
-// setBandwidth limits all that a node sends and receives, in bytes per second. 0 removes a limit. Frames wait in an unbounded
-// queue; packet headers and compression are not modelled.
-func (s *Sim) setBandwidth(node, up, down int) {
-	s.nodes[node].uplink.rate, s.nodes[node].downlink.rate = up, down
-}
-
 func (n *node) isLimited() bool { return n.uplink.rate > 0 || n.downlink.rate > 0 }
 
 func (e *edge) isLimited() bool { return e.nodes[0].isLimited() || e.nodes[1].isLimited() }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -308,59 +307,4 @@ func (s *Sim) surelyAlive(by, m *node) bool {
 func (s *Sim) proofTime() time.Duration {
 	period := max(liveness.BackgroundMin, time.Duration(s.members())*30*time.Second/time.Duration(s.cfg.Liveness.BeatBudget))
 	return 2*period + 10*(s.cfg.Liveness.BeatInterval+s.cfg.Latency+s.cfg.Jitter)
-}
-
-// checkConverged returns an error if the running nodes have not converged: if their copies differ, or if equal replicas would still send
-// each other data.
-func (s *Sim) checkConverged() error {
-	var first *process
-	for _, n := range s.nodes {
-		p := n.proc
-		if p == nil {
-			continue
-		}
-		if first == nil {
-			first = p
-		}
-		for i, t := range p.topic {
-			if n.holds(i) && first.node.holds(i) {
-				s.checkEqual(first, p, first.topic[i], t)
-			}
-		}
-	}
-	if s.violation != nil {
-		return s.violation
-	}
-	return nil
-}
-
-func (s *Sim) checkEqual(a, b *process, x, y *topic) {
-	name := topicNames[x.index]
-	items := x.State.Items()
-	if x.State.Fingerprint() != y.State.Fingerprint() {
-		s.fail("nodes %d and %d hold different copies on %s", a.node.index, b.node.index, name)
-	}
-	if d := reconcile.Compare(items, y.State.Items()); len(d.Ask)+len(d.Send) > 0 {
-		s.fail("nodes %d and %d are equal on %s and would exchange something", a.node.index, b.node.index, name)
-	}
-	for _, it := range items {
-		want := wire.Want{Owner: it.Owner, Generation: it.Generation, Version: it.Version}
-		if len(y.State.Updates(want, wire.MaxFrame)) > 0 {
-			s.fail("node %d would send node %d what it has on %s", b.node.index, a.node.index, name)
-		}
-	}
-	if x.State.Totals() != y.State.Totals() {
-		s.fail("nodes %d and %d hold the same digests and count differently on %s", a.node.index, b.node.index, name)
-	}
-	if y.sum != sumOf(y.State) {
-		s.fail("node %d lost count of what it holds on %s", b.node.index, name)
-	}
-}
-
-func sumOf(state *gossipstate.State) uint64 {
-	var sum uint64
-	for _, it := range state.Items() {
-		sum += fold(&it)
-	}
-	return sum
 }

@@ -11,12 +11,6 @@ type cpuModel struct {
 	Entry     time.Duration // writing or applying one
 }
 
-// setCPU sets the node's processing times from now on, also across restarts. Work that arrives while the node is busy waits in a queue.
-// Timers bypass that queue, as they do in the Go scheduler. Negative times count as 0.
-func (s *Sim) setCPU(node int, cpu cpuModel) {
-	s.nodes[node].costs = cpuModel{max(cpu.Event, 0), max(cpu.Signature, 0), max(cpu.Entry, 0)}
-}
-
 // runQueue holds the work that waits for the CPU of a process.
 type runQueue struct {
 	busyUntil time.Duration

@@ -38,7 +38,7 @@ func (p *process) holderConfig() holder.Config {
 	cfg := holder.Config{
 		Self: n.id, Network: networkName, Store: diskStore{p}, Tracer: driver{p},
 		Follower: n.follows, MayRead: n.readsFeed, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
-		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync, Advertises: wire.BaseLimits(),
+		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,
 		Neighbours: policy.NeighboursWanted, MaxMemory: p.s.maxMemory, Liveness: c.Liveness,
 		SketchCells: func(int) int { return reconcile.MinPrefix }, // more would only save CPU time, and cost memory

@@ -39,7 +39,7 @@ const (
 	overload    // of that budget, by live keys
 )
 
-// smallMemory holds about 3,600 entries: fewer than one quota, but more than the 1,024 tombstones that each of three owners keeps.
+// smallMemory holds about 3,600 entries: more than the 1,024 tombstones that each of three owners keeps.
 const smallMemory = 1152 // KiB
 
 func familiesOf(seed uint64) (set family) {

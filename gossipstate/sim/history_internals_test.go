@@ -95,7 +95,7 @@ func mustCommit(p *process, topic int, mutations ...gossipstate.Mutation) {
 func silenceOf(p *process, n *node) time.Duration { return p.s.now().Sub(p.Live.Heard(n.id)) }
 
 func isShortOfSpace(s *Sim) bool {
-	return s.quota != wire.BaseLimits() || s.maxMemory <= smallMemory<<10
+	return s.quota.Entries < wire.MaxLargeEntries || s.maxMemory <= smallMemory<<10
 }
 
 // isFreed reports whether r is the withdrawal of a replaced value, which hides nothing.

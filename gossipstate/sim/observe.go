@@ -84,9 +84,6 @@ func (c *Counters) counterOf(name, label string) *uint64 {
 // Bytes returns the total number of bytes sent.
 func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.PushBytes + c.SyncBytes + c.BeatBytes }
 
-// counters returns the counters of one node.
-func (s *Sim) counters(node int) Counters { return s.nodes[node].Counters }
-
 // Total returns the sum of the counters of all nodes.
 func (s *Sim) Total() Counters {
 	var t Counters
@@ -128,12 +125,6 @@ func (sp *spreadReport) count(hops int, took time.Duration) {
 	sp.Slowest = max(sp.Slowest, took)
 }
 
-// currentSpread returns the rumor statistics since resetSpread.
-func (s *Sim) currentSpread() spreadReport { return s.spread }
-
-// resetSpread resets the rumor statistics.
-func (s *Sim) resetSpread() { s.spread = spreadReport{} }
-
 // sighting is a change of a member's status, as observed by one node.
 type sighting struct {
 	At         time.Duration
@@ -142,27 +133,11 @@ type sighting struct {
 	Generation wire.Generation // of the member, as By knew it
 }
 
-// maxSeen bounds the status changes kept between two calls of Transitions. Further ones are dropped.
+// maxSeen bounds the status changes kept between two calls of transitions. Further ones are dropped.
 const maxSeen = 1 << 22
-
-// transitions returns the status changes since the last call, in order.
-func (s *Sim) transitions() []sighting {
-	seen := s.seen
-	s.seen = nil
-	return seen
-}
 
 // Up reports whether the node has a process, which may be frozen.
 func (s *Sim) Up(node int) bool { return s.nodes[node].proc != nil }
-
-// published reports whether the node is running and has published itself.
-func (s *Sim) published(node int) bool {
-	p := s.nodes[node].proc
-	return p != nil && p.Me.Published
-}
-
-// generationOf returns the generation of the node's newest process, or 0 before its first start.
-func (s *Sim) generationOf(node int) wire.Generation { return s.nodes[node].disk.generation }
 
 // View is one row of a node's member table.
 type View struct {
@@ -192,14 +167,6 @@ func (s *Sim) Count(node int, status liveness.Status) int {
 	return 0
 }
 
-// Liveness returns the counters of a node's failure detector, which are zero if the node is down.
-func (s *Sim) Liveness(node int) liveness.Counters {
-	if p := s.nodes[node].proc; p != nil {
-		return p.Live.Counters()
-	}
-	return liveness.Counters{}
-}
-
 // Get returns the value that the node reads for key on Main: from the merged view for a shared key, and from the namespace of owner
 // otherwise. ok is false if there is no value or the node is down.
 func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
@@ -224,17 +191,6 @@ func (s *Sim) State(node int) *gossipstate.State {
 		return p.topic[mainTopic].State
 	}
 	return nil
-}
-
-// fingerprints returns the fingerprints of the members topic and of main for each running node.
-func (s *Sim) fingerprints() map[int][2][32]byte {
-	all := map[int][2][32]byte{}
-	for _, n := range s.nodes {
-		if n.proc != nil {
-			all[n.index] = [2][32]byte{n.proc.topic[members].State.Fingerprint(), n.proc.topic[mainTopic].State.Fingerprint()}
-		}
-	}
-	return all
 }
 
 // Converged reports whether at least one node is running, all running members have published themselves, and all running nodes hold the

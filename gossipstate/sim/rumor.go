@@ -108,9 +108,6 @@ func (l *link) deliver(r *rumor, hops int, again bool) {
 	})
 }
 
-// captureRumors starts recording every published or pushed message, for replay.
-func (s *Sim) captureRumors() { s.captured, s.capture = nil, true }
-
 // replay ends the capture and makes the node, which must be running, resend each captured rumor to all its peers. The rumors keep their
 // order, are sent at speed times their original rate, and bypass the cache of seen messages. Replay returns how many messages will be
 // sent and how long that takes.

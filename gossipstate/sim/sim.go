@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -60,7 +61,7 @@ func New(cfg Config) (*Sim, error) {
 	}
 	s := &Sim{
 		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), byID: map[wire.ID]*node{}, verified: map[[32]byte]*wire.Verified{},
-		quota: wire.BaseLimits(), maxMemory: holder.DefaultMemory,
+		quota: limits.Accepted(), maxMemory: holder.DefaultMemory,
 	}
 	for i := range cfg.Nodes {
 		s.add(i >= s.members())
@@ -113,12 +114,6 @@ func (s *Sim) now() time.Time { return epoch.Add(s.clock) }
 // Now returns the virtual time since the start.
 func (s *Sim) Now() time.Duration { return s.clock }
 
-// Events returns the number of events processed.
-func (s *Sim) Events() uint64 { return s.events }
-
-// Trace returns a hash of all events so far, in order. Equal runs have equal traces.
-func (s *Sim) Trace() uint64 { return s.trace }
-
 // Run advances the simulation to the given time since the start. The error is a *Violation, which every later call returns too.
 func (s *Sim) Run(until time.Duration) error {
 	for s.violation == nil && len(s.queue) > 0 && s.queue[0].at <= until {
@@ -133,24 +128,6 @@ func (s *Sim) Run(until time.Duration) error {
 
 // RunFor advances the simulation by d, like Run.
 func (s *Sim) RunFor(d time.Duration) error { return s.Run(s.clock + d) }
-
-// pollEvery is how often runUntil tests its condition.
-const pollEvery = 10 * time.Millisecond
-
-// runUntil advances the simulation until done returns true, for at most d, and returns how long that took. It calls done every 10 ms. ok
-// is false if the time ran out. The error is that of Run.
-func (s *Sim) runUntil(d time.Duration, done func() bool) (took time.Duration, ok bool, err error) {
-	start := s.clock
-	for !done() {
-		if s.clock-start >= d {
-			return s.clock - start, false, nil
-		}
-		if err := s.RunFor(min(pollEvery, d-(s.clock-start))); err != nil {
-			return s.clock - start, false, err
-		}
-	}
-	return s.clock - start, true, nil
-}
 
 func (s *Sim) step() {
 	e := s.queue.pop()

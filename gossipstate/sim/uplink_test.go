@@ -52,7 +52,7 @@ func TestWriterOnASlowUplinkBecomesALeafAndKeepsUp(t *testing.T) {
 				w.Vanish(nodes - 1)
 				w.setBandwidth(0, megabit, 0)
 				w.stream(10, 8*time.Second)
-				w.stream(5, 8*time.Second)
+				w.stream(5, 15*time.Second) // the backlog of those first seconds can take 13 s to reach the last node
 				require.True(t, w.isLeaf(0))
 				before := w.counters(0).PushBytes
 				require.LessOrEqual(t, slices.Max(w.stream(5, 20*time.Second)), 1, "each value arrives within 400 ms")

@@ -38,21 +38,6 @@ func VerifyBatch(domain Domain, updates []Update) (verified []Verified, errs []e
 	return verified, errs
 }
 
-// VerifyDigests is the batch form of VerifyDigest, and returns the errors in order. digests[i] must be the decoded form of signed[i].
-func VerifyDigests(domain Domain, digests []Digest, signed []SignedDigest) (errs []error) {
-	errs = make([]error, len(digests))
-	good, goodSigned, at := make([]*Digest, 0, len(digests)), make([]SignedDigest, 0, len(digests)), make([]int, 0, len(digests))
-	for i := range digests {
-		if errs[i] = checkDigest(domain, &digests[i]); errs[i] == nil {
-			good, goodSigned, at = append(good, &digests[i]), append(goodSigned, signed[i]), append(at, i)
-		}
-	}
-	for j, err := range verifySignatures(domain, good, goodSigned) {
-		errs[at[j]] = err
-	}
-	return errs
-}
-
 // verifySignatures checks signed[i] under the owner of digests[i].
 func verifySignatures(domain Domain, digests []*Digest, signed []SignedDigest) []error {
 	errs := make([]error, len(digests))

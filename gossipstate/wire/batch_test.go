@@ -116,19 +116,6 @@ func TestRepeatedSignatureInABatchGetsTheSameResult(t *testing.T) {
 	requireVerdicts(t, []batchCase{good, lent, good, cases[2], cases[3], cases[4]})
 }
 
-func TestDigestBatchMatchesSingleVerification(t *testing.T) {
-	var digests []wire.Digest
-	var signed []wire.SignedDigest
-	for _, c := range batchCases(t) {
-		digests, signed = append(digests, c.update.Digest), append(signed, c.update.Signed)
-	}
-	errs := wire.VerifyDigests(mainDomain, digests, signed)
-	require.Len(t, errs, len(digests))
-	for i := range digests {
-		require.Equal(t, wire.VerifyDigest(mainDomain, &digests[i], signed[i]), errs[i], "%d", i)
-	}
-}
-
 func manyDigests(n int) []wire.Update {
 	updates := make([]wire.Update, n)
 	for i := range updates {

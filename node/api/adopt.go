@@ -110,10 +110,6 @@ func (s *Server) failAdopt(err error) *Error {
 	switch {
 	case errors.Is(err, replica.ErrBackupTooLarge):
 		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error()+s.budgetNote(), "raise state.max_memory, or "+inParts)
-	case errors.As(err, new(*replica.LimitedError)):
-		e := s.fail(err, "")
-		e.Detail = "nothing was adopted: " + e.Detail
-		return e
 	case errors.As(err, new(*gossipstate.QuotaError)):
 		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error(), inParts)
 	case errors.As(err, new(*replica.NotAllowedError)):

@@ -35,7 +35,6 @@ func (s *Server) classify(err error, key string) *Error {
 		badName  *gossipstate.NameError
 		tooLarge *gossipstate.ValueTooLargeError
 		quota    *gossipstate.QuotaError
-		limited  *replica.LimitedError
 		conflict *replica.ConflictError
 		topic    *replica.UnknownTopicError
 		last     *replica.LastHolderError
@@ -58,8 +57,6 @@ func (s *Server) classify(err error, key string) *Error {
 		return invalidName(badName)
 	case errors.As(err, &tooLarge):
 		return valueTooLarge(fmt.Sprintf("value is %d bytes, the limit is %d", tooLarge.Size, tooLarge.Limit))
-	case errors.As(err, &limited):
-		return limitedProblem(limited)
 	case errors.As(err, &quota):
 		return problem(node.CodeQuotaExceeded, quota.Error(), "delete keys that are no longer needed")
 	case errors.As(err, &conflict):

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node"
 )
 
 // maxRefusers is how many members an error names.
@@ -35,10 +32,4 @@ func (s *Server) nameRefusers(ctx context.Context, e *Error) {
 	}
 	e.Detail += "; refused because state.max_memory is full at " + strings.Join(names, ", ")
 	e.Hint = "raise state.max_memory on those members, or delete keys that are no longer needed; the members then catch up automatically"
-}
-
-// limitedProblem explains a write that exceeds the limits of other members.
-func limitedProblem(err *replica.LimitedError) *Error {
-	return problem(node.CodeQuotaExceeded, err.Error(),
-		"upgrade those members; remove one that is gone with 'p2pnode access forget NAME', which drops its keys")
 }

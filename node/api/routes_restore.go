@@ -282,7 +282,7 @@ func (s *Server) failRestore(err error) *Error {
 	case errors.Is(err, replica.ErrBackupTooLarge):
 		return problem(node.CodeQuotaExceeded, "nothing was restored: the keys do not fit into this node's memory"+s.budgetNote(),
 			"raise state.max_memory; or "+inParts)
-	case errors.As(err, new(*gossipstate.QuotaError)) && !errors.As(err, new(*replica.LimitedError)):
+	case errors.As(err, new(*gossipstate.QuotaError)):
 		return problem(node.CodeQuotaExceeded, err.Error(), inParts)
 	case errors.Is(err, replica.ErrListLost):
 		return problem(node.CodeNotReady, err.Error(), "restore a backup that has its list, without --dry-run; or start it with --new-access-list")

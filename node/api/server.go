@@ -228,11 +228,6 @@ func New(n *node.Node, cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Of returns n.
-//
-// Deprecated: Pass the node to [New] directly.
-func Of(n *node.Node) *node.Node { return n }
-
 // handlerFor returns the handler of a listener on which requests without a token have the given rights.
 func (s *Server) handlerFor(listener rights) http.Handler {
 	return s.guard(s.authorize(s.routes, listener), s.refuse)

@@ -26,7 +26,7 @@ const (
 	Empty                    // like Syncing, but it has never had the topic's state
 	CutOff                   // it has synced, but may be missing changes
 	NotAdmitted              // the network refuses it
-	Withholding              // only in a hello: it is current, but has copies that exceed the initiator's limits
+	Withholding              // only in a hello of release 0.9: it is current, but takes some copies to be too large for the initiator
 )
 
 // Member is another member, as this node sees it.

@@ -180,7 +180,7 @@ func (s *Sync) knowsPeer() bool {
 }
 
 // reportedContact returns the state of a topic for a hello. A node that still withholds its own keys is not current for others.
-func (h *Holder) reportedContact(topic string, peer wire.ID) contact.State {
+func (h *Holder) reportedContact(topic string) contact.State {
 	state := h.Contact.Report(topic)
 	starting := !h.Me.Published && !h.cfg.Follower
 	switch {
@@ -190,8 +190,6 @@ func (h *Holder) reportedContact(topic string, peer wire.ID) contact.State {
 	case topic == wire.Members:
 	case starting, h.topics[topic].unrenewed != nil:
 		return contact.Syncing
-	case state == contact.Current && h.withholdsFrom(peer, topic):
-		return contact.Withholding
 	}
 	return state
 }

@@ -3,10 +3,7 @@
 package holder
 
 import (
-	"slices"
-
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -35,16 +32,4 @@ func (h *Holder) reportIncomplete(topic string) contact.State {
 		return contact.Empty
 	}
 	return contact.Syncing
-}
-
-// withholdsFrom reports whether any copy on topic exceeds the limits of peer.
-func (h *Holder) withholdsFrom(peer wire.ID, topic string) bool {
-	if !h.IsMember(peer) || h.limitsOf(peer) == limits.Accepted() {
-		return false
-	}
-	state := h.topics[topic].State
-	return slices.ContainsFunc(state.Items(), func(it wire.Item) bool {
-		d, _, _ := state.Digest(it.Owner)
-		return h.ExceedsPeer(&d, peer)
-	})
 }

@@ -50,7 +50,6 @@ type Inputs interface {
 
 	// Sending those writes.
 	HoldsRumors(tt *Topic, now time.Time) bool
-	NoteSlowFollowers(present bool, now time.Time)
 	NextMessage(tt *Topic, now time.Time) Outgoing
 	Push(tt *Topic, signed *wire.PushMessage, u *wire.Update, now time.Time)
 

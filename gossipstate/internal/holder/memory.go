@@ -108,9 +108,12 @@ func (v *View) Capacity(tt *Topic, now time.Time) int {
 // spareMemory implements lifetime.Node.Spare.
 func (h *Holder) spareMemory(topic string) int {
 	smallest := h.Memory.Limit
-	for member, advertised := range h.advertisedLimits {
-		if !h.Lists.Lacks(member, topic) {
-			smallest = limits.LowerBudget(smallest, advertised)
+	for _, member := range h.Members().State.Items() {
+		if h.access.list.ReadOnly(member.Owner) || IsGone(h.Live.Status(member.Owner)) {
+			continue
+		}
+		if !h.Lists.Lacks(member.Owner, topic) {
+			smallest = limits.LowerBudget(smallest, h.Described(member.Owner, limits.Key))
 		}
 	}
 	return h.Memory.Spare(topic, smallest)

@@ -1,10 +1,9 @@
 // This file decides whether this node's changes may leave at policy.SteadyRate. Only their owner can merge them, so it must know that
-// every receiver can take that rate. Members advertise it, also on behalf of the peers to which they send messages.
+// every receiver can take that rate. A member advertises it unless that rate fills one of its links.
 
 package holder
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -13,35 +12,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Each change of the advertisement is sent to all members. Guesses.
-const (
-	// slowFollowerAfter leaves time for identify, and is covered by policy.RumorBurst at a moderate rate.
-	slowFollowerAfter = 2 * time.Second
-	// slowFollowerFor is how long a follower still counts after it has gone.
-	slowFollowerFor = time.Minute
-	// fullLinkFor is the first policy.Crowding of a single link. Each attempt delays its peer by a second or two.
-	fullLinkFor = time.Minute
-)
+// fullLinkFor is the first policy.Crowding of a single link. Each attempt delays its peer by a second or two, and each change of the
+// advertisement is sent to all members. Guess.
+const fullLinkFor = time.Minute
 
-// steadyOffer holds the reasons for this node not to advertise limits.Steady.
+// steadyOffer holds the reason for this node not to advertise limits.Steady.
 type steadyOffer struct {
-	followerSince time.Time // since when it serves a slow follower; zero while there is none
-	followerAt    time.Time // when one last counted
-	crowding      policy.Crowding
-	withdrawn     bool
-}
-
-// NoteSlowFollowers records whether this node now sends messages to a follower or a reader that accepts only policy.RumorRate. Call it
-// about once a second.
-func (h *Holder) NoteSlowFollowers(present bool, now time.Time) {
-	switch o := &h.steadyOffer; {
-	case !present:
-		o.followerSince = time.Time{}
-	case o.followerSince.IsZero():
-		o.followerSince = now
-	case now.Sub(o.followerSince) >= slowFollowerAfter:
-		o.followerAt = now
-	}
+	crowding  policy.Crowding
+	withdrawn bool
 }
 
 // offerSteadyRate withdraws limits.Steady while a peer of this node cannot take that rate, and advertises it again afterwards.
@@ -50,7 +28,7 @@ func (h *Holder) offerSteadyRate(now time.Time) {
 	if slices.ContainsFunc(h.UserTopics(), func(tt *Topic) bool { return h.steadyRateFillsLink(tt, now) }) {
 		o.crowding.Note(fullLinkFor, now)
 	}
-	o.withdrawn = o.crowding.Lasts(now) || now.Sub(o.followerAt) < slowFollowerFor
+	o.withdrawn = o.crowding.Lasts(now)
 	if h.Me.Writable() && h.advertisesSteadyRate(h.Self) == o.withdrawn {
 		_ = h.Announce(limits.Key, string(h.ownLimits()), now) // the next call tries again
 	}
@@ -72,15 +50,16 @@ func (v *View) advertisesSteadyRate(member wire.ID) bool {
 
 // ownLimits returns this node's value of limits.Key.
 func (v *View) ownLimits() []byte {
-	accepted := cmp.Or(v.cfg.Advertises, limits.Accepted())
-	return limits.Encode(accepted, v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
+	return limits.Encode(v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
 }
 
 // steadyHolders caches whether all running holders of a topic advertise limits.Steady.
 type steadyHolders struct {
-	seq     uint64 // see networkLimits
+	// The state of the members topic for which all holds. A member without keys causes no event, so both are needed.
+	seq     uint64
 	members int
-	all     bool
+
+	all bool
 }
 
 func (h *Holder) acceptsSteadyRate(tt *Topic) bool {

@@ -126,7 +126,7 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 			continue // the failed commit has been reported, and the peer will ask again
 		}
 		d, signed, held := state.Digest(want.Owner)
-		if s.Poll && !policy.AnswersPoll(&d, want) || h.ExceedsPeer(&d, s.peer) {
+		if s.Poll && !policy.AnswersPoll(&d, want) {
 			continue
 		}
 		if l := h.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {

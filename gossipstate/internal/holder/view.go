@@ -45,7 +45,6 @@ type View struct {
 	Admission *policy.Admission
 	Memory    *memory.Budget
 	reports   *memory.Reports
-	limits    networkLimits
 
 	// The connected peers, and the transfers from them.
 	links        map[gossipstate.ID]*Link

@@ -74,7 +74,6 @@ func newNetwork(size int) *network {
 			Membership: func() uint64 { return 1 },
 			IsShortcut: func(peer wire.ID) bool { return n.shortcuts[peer] },
 			Peers:      func() []wire.ID { return m.peers },
-			Exceeds:    func(*wire.Digest, wire.ID) bool { return false },
 			Writable:   func(wire.ID) bool { return true },
 			Busy:       func(time.Time) bool { return !n.quiet },
 			Update: func(owner wire.ID, after wire.Version) (wire.Update, bool) {

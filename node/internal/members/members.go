@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -18,7 +17,6 @@ import (
 
 // Monitor watches the members of a replica.
 type Monitor struct {
-	Host         host.Host
 	Replica      *replica.Replica
 	Gate         *replica.Gate
 	MaxClockSkew time.Duration // at which it warns
@@ -44,7 +42,6 @@ func (o *Monitor) report(_ context.Context, r *feature.Report) error {
 	}
 	r.AddProblems(clockProblems(r.Members, o.MaxClockSkew)...)
 	o.reportNames(r)
-	o.reportOlder(r)
 	return nil
 }
 

@@ -107,28 +107,18 @@ func memoryProblems(room replica.Room, members []replica.Member) []feature.Probl
 	}
 	for _, q := range room.Quotas {
 		if q.NearlyFull() {
-			all = append(all, quotaProblem(q, room.Limiting))
+			all = append(all, quotaProblem(q))
 		}
 	}
 	return all
 }
 
-// quotaProblem reports a quota that is nearly full. limiting are the members that lower it.
-func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) feature.Problem {
+// quotaProblem reports a quota that is nearly full.
+func quotaProblem(q replica.Quota) feature.Problem {
 	limits := q.Limits()
-	p := feature.Warn("quota-nearly-full", fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
+	return feature.Warn("quota-nearly-full", fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
 		q.Topic, q.Entries, limits.Entries, feature.FormatBytes(uint64(q.Bytes)), feature.FormatBytes(uint64(limits.Bytes))),
 		"delete keys that are no longer needed, or write on other nodes or topics")
-	if len(limiting) == 0 {
-		return p
-	}
-	names := feature.JoinLimited(limiting, func(m replica.LimitingMember) string { return feature.Label(replica.Member{ID: m.ID, Name: m.Name}) })
-	p.Hint = "to raise the quota, upgrade these members, or forget them if they are gone: " + names
-	if q.Entries > limits.Entries || q.Bytes > limits.Bytes {
-		p.Detail = fmt.Sprintf("this node's state on topic %s (%d entries, %s) is too large for %s: they do not receive it, and it cannot grow",
-			q.Topic, q.Entries, feature.FormatBytes(uint64(q.Bytes)), names)
-	}
-	return p
 }
 
 // mismatchProblems reports the owners whose state keeps failing verification.

@@ -1,10 +1,7 @@
 package limits
 
 import (
-	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strings"
 	"testing"
 
@@ -15,33 +12,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func FuzzParseLimits(f *testing.F) {
-	for _, seed := range []string{"", "262144 67108864", "1 1", "9999999999 9999999999 more", "-1 x"} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, value []byte) {
-		l := Parse(value)
-		require.True(t, l.Entries >= wire.MaxEntries && l.Entries <= wire.MaxLargeEntries && l.Bytes >= wire.MaxBytes && l.Bytes <= wire.MaxLargeBytes)
-		require.Equal(t, l, Parse(fmt.Appendf(nil, "%d %d", l.Entries, l.Bytes)))
-	})
-}
-
-func TestSmallestLimits(t *testing.T) {
-	self, member, own := wire.ID{1}, wire.ID{2}, Accepted()
-	for advertised, want := range map[string]wire.Limits{
-		string(Encode(Accepted(), true, true, true, 1<<20)): own,
-		"10000 9999999999": {Entries: 10000, Bytes: own.Bytes},
-		"1 1":              wire.BaseLimits(),
-		"":                 wire.BaseLimits(),
-	} {
-		smallest, limiting := Smallest(self, maps.All(map[wire.ID][]byte{self: nil, member: []byte(advertised)}))
-		require.Equal(t, want, smallest, advertised)
-		require.Equal(t, want != own, slices.Equal(limiting, []wire.ID{member}), advertised)
-	}
-}
-
 func TestAllFeaturesFitIntoTheValue(t *testing.T) {
-	require.LessOrEqual(t, len(Encode(Accepted(), true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
+	require.LessOrEqual(t, len(Encode(true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
 }
 
 func TestAMemberLowersTheBudgetOnlyToAMinimum(t *testing.T) {
