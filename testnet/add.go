@@ -16,7 +16,7 @@ import (
 // Add starts one more node with the settings of n1, and waits until it is ready. During a partition, it is on the side of n1. If the
 // node fails to start, it stays in the testnet with its log.
 func Add(ctx context.Context, o Options) (added Node, err error) {
-	err = o.withPlan(ctx, func(l layout, p plan) error {
+	err = o.withPlan(ctx, func(l Layout, p Plan) error {
 		if len(p.Nodes) >= maxNodes {
 			return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("a testnet has at most %d nodes", maxNodes), "")
 		}
@@ -39,28 +39,28 @@ func Add(ctx context.Context, o Options) (added Node, err error) {
 func nameOf(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // extend returns p with n nodes that all have ports, saves it, and prepares the homes. New nodes get the settings of n1.
-func (l layout) extend(ctx context.Context, p plan, n int) (plan, error) {
+func (l Layout) extend(ctx context.Context, p Plan, n int) (Plan, error) {
 	release, err := lock(ctx, l.portsLock(), "is looking for free ports")
 	if err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	defer release()
 	old := len(p.Nodes)
 	for i := old; i < n; i++ {
-		p.Nodes = append(p.Nodes, planned{Name: nameOf(i), Coordinates: old > 0 && p.Nodes[0].Coordinates})
+		p.Nodes = append(p.Nodes, PlannedNode{Name: nameOf(i), Coordinates: old > 0 && p.Nodes[0].Coordinates})
 	}
 	if err := l.assignPorts(p.Nodes); err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
-	if err := l.save(p); err != nil {
-		return plan{}, err
+	if err := l.Save(p); err != nil {
+		return Plan{}, err
 	}
 	if err := l.writeRules(p); err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	for _, added := range p.Nodes[old:] {
-		if err := copyConfig(l.home(p.Nodes[0].Name), l.home(added.Name)); err != nil {
-			return plan{}, err
+		if err := copyConfig(l.Home(p.Nodes[0].Name), l.Home(added.Name)); err != nil {
+			return Plan{}, err
 		}
 	}
 	return p, nil

@@ -59,18 +59,18 @@ func (f Faults) groupOf(name string) int {
 
 // ActiveFaults returns the faults of a testnet. It does not wait for any node.
 func ActiveFaults(o Options) (Faults, error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return Faults{}, err
 	}
-	p, err := l.load()
+	p, err := l.Load()
 	return l.faults(p), err
 }
 
-func (l layout) faults(p plan) Faults {
+func (l Layout) faults(p Plan) Faults {
 	f := p.Faults
 	for _, n := range p.Nodes {
-		if proc, err := l.process(n.Name); err == nil && proc.paused() {
+		if proc, err := l.Process(n.Name); err == nil && proc.paused() {
 			f.Paused = append(f.Paused, n.Name)
 		}
 	}
@@ -80,10 +80,10 @@ func (l layout) faults(p plan) Faults {
 // Partition silently drops all packets between the groups of nodes, on existing connections too. The nodes that are not named form one
 // more group. It replaces any earlier partition.
 func Partition(ctx context.Context, o Options, groups [][]string) error {
-	return o.changeFaults(ctx, func(l layout, p *plan) error {
+	return o.changeFaults(ctx, func(l Layout, p *Plan) error {
 		named := map[string]bool{}
 		for _, name := range slices.Concat(groups...) {
-			if _, _, err := l.find(name); err != nil {
+			if _, _, err := l.Find(name); err != nil {
 				return err
 			}
 			if named[name] {
@@ -110,7 +110,7 @@ func Delay(ctx context.Context, o Options, d time.Duration) error {
 	if d < 0 || d > maxDelay {
 		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the delay must be 0 to %v, not %v", maxDelay, d), "")
 	}
-	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Delay = d; return nil })
+	return o.changeFaults(ctx, func(_ Layout, p *Plan) error { p.Faults.Delay = d; return nil })
 }
 
 // Loss drops that share of the packets between nodes. 0 ends the loss.
@@ -119,21 +119,21 @@ func Loss(ctx context.Context, o Options, share float64) error {
 		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the loss must be 0%% to %g%%, not %.4g%%", 100*maxLoss, 100*share),
 			"to drop all packets, use 'p2pnode testnet partition'")
 	}
-	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Loss = share; return nil })
+	return o.changeFaults(ctx, func(_ Layout, p *Plan) error { p.Faults.Loss = share; return nil })
 }
 
 // Heal ends the partition, the delay and the loss. Paused nodes stay paused.
 func Heal(ctx context.Context, o Options) error {
-	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults = Faults{}; return nil })
+	return o.changeFaults(ctx, func(_ Layout, p *Plan) error { p.Faults = Faults{}; return nil })
 }
 
 // changeFaults edits the plan under the testnet's lock, and returns once all nodes follow it.
-func (o Options) changeFaults(ctx context.Context, edit func(layout, *plan) error) error {
-	return o.withPlan(ctx, func(l layout, p plan) error {
+func (o Options) changeFaults(ctx context.Context, edit func(Layout, *Plan) error) error {
+	return o.withPlan(ctx, func(l Layout, p Plan) error {
 		if err := edit(l, &p); err != nil {
 			return err
 		}
-		if err := errors.Join(l.save(p), l.writeRules(p)); err != nil {
+		if err := errors.Join(l.Save(p), l.writeRules(p)); err != nil {
 			return err
 		}
 		time.Sleep(faultnet.Refresh)
@@ -142,8 +142,8 @@ func (o Options) changeFaults(ctx context.Context, edit func(layout, *plan) erro
 }
 
 // withPlan runs f under the testnet's lock.
-func (o Options) withPlan(ctx context.Context, f func(layout, plan) error) error {
-	l, err := o.layout()
+func (o Options) withPlan(ctx context.Context, f func(Layout, Plan) error) error {
+	l, err := o.Layout()
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (o Options) withPlan(ctx context.Context, f func(layout, plan) error) error
 		return err
 	}
 	defer release()
-	p, err := l.load()
+	p, err := l.Load()
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (o Options) withPlan(ctx context.Context, f func(layout, plan) error) error
 }
 
 // writeRules writes each node's view of the faults into its home.
-func (l layout) writeRules(p plan) error {
+func (l Layout) writeRules(p Plan) error {
 	groups := make([]int, len(p.Nodes))
 	for i, n := range p.Nodes {
 		groups[i] = p.Faults.groupOf(n.Name)
@@ -175,10 +175,10 @@ func (l layout) writeRules(p plan) error {
 		}
 		text, err := json.Marshal(rules)
 		if err == nil {
-			err = os.MkdirAll(l.home(n.Name), 0o700) // it may have been removed to simulate a lost disk
+			err = os.MkdirAll(l.Home(n.Name), 0o700) // it may have been removed to simulate a lost disk
 		}
 		if err == nil {
-			err = writeFile(filepath.Join(l.home(n.Name), faultnet.File), text)
+			err = writeFile(filepath.Join(l.Home(n.Name), faultnet.File), text)
 		}
 		if err != nil {
 			return err
@@ -195,11 +195,11 @@ func Resume(ctx context.Context, o Options, name string) error { return o.setPau
 
 // setPaused pauses or resumes a node, and records that in its home.
 func (o Options) setPaused(ctx context.Context, name string, paused bool) error {
-	return o.withPlan(ctx, func(l layout, _ plan) error {
-		if _, _, err := l.find(name); err != nil {
+	return o.withPlan(ctx, func(l Layout, _ Plan) error {
+		if _, _, err := l.Find(name); err != nil {
 			return err
 		}
-		proc, err := l.process(name)
+		proc, err := l.Process(name)
 		if err == nil {
 			err = proc.setPaused(paused)
 		}

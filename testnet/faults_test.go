@@ -25,14 +25,14 @@ func TestFaultsActOnExistingConnectionsOfEachTransport(t *testing.T) {
 	for _, transport := range []string{"/tcp/0", "/udp/0/quic-v1"} {
 		t.Run(transport, func(t *testing.T) {
 			t.Parallel()
-			l, err := Options{Dir: t.TempDir()}.layout()
+			l, err := Options{Dir: t.TempDir()}.Layout()
 			require.NoError(t, err)
-			p := plan{Nodes: []planned{{Name: "n1"}, {Name: "n2"}}}
+			p := Plan{Nodes: []PlannedNode{{Name: "n1"}, {Name: "n2"}}}
 			require.NoError(t, l.writeRules(p))
 			var nodes []*node.Node
 			for i, pn := range p.Nodes {
 				cfg := node.DefaultConfig(node.ProfileLocal)
-				cfg.DataDir, cfg.Network.Name, cfg.Network.Listen = l.home(pn.Name), l.network(), []string{"/ip4/127.0.0.1" + transport}
+				cfg.DataDir, cfg.Network.Name, cfg.Network.Listen = l.Home(pn.Name), l.Network(), []string{"/ip4/127.0.0.1" + transport}
 				n, err := node.Start(t.Context(), cfg, node.Options{})
 				require.NoError(t, err)
 				t.Cleanup(func() { n.Close() })

@@ -8,8 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 all=(world subscribers churn detection loss overload lone curve conditions audience saturated crowded rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
-release=c934b4c5 # 0.8, as in compare/build.go
-ours=p2pnode${WITH_RELEASE:+,p2pnode-0.8}
+release=ac02a19c # 0.9, as in compare/build.go
+ours=p2pnode${WITH_RELEASE:+,p2pnode-0.9}
 status=0
 
 # compare continues after a failed measurement, which its table reports.
@@ -31,7 +31,7 @@ step_audience() { beside_gossipsub steady '-subscribers 3' && beside_gossipsub a
 step_writes() { compare -measures put; }
 step_feed() { go test ./node -run '^$' -bench Feed -benchtime 200x -readers 1000 || status=1; }
 step_bandwidth() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
-step_growth() { go test ./testnet -run '^$' -bench Growth -benchtime 1x -timeout 15m || status=1; }
+step_growth() { go test ./testnet/e2e -run '^$' -bench Growth -benchtime 1x -timeout 15m || status=1; }
 
 step_conditions() {
 	local flags
@@ -67,9 +67,9 @@ step_idle() {
 	if [ -n "${WITH_RELEASE-}" ]; then
 		rm -rf "$programs/release" && mkdir "$programs/release"
 		git archive "$release" | tar -x -C "$programs/release"
-		go -C "$programs/release" build -o "$programs/p2pnode-0.8" ./cmd/p2pnode
+		go -C "$programs/release" build -o "$programs/p2pnode-0.9" ./cmd/p2pnode
 		# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
-		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.8" | sed 's/^p2pnode /p2pnode-0.8 /' &
+		compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.9" | sed 's/^p2pnode /p2pnode-0.9 /' &
 	fi
 	compare "${flags[@]}" -contenders p2pnode,memberlist
 	wait

@@ -12,19 +12,19 @@ import (
 
 // Without the plan, the home directories left by an interrupted removal could not be recognized as a testnet's.
 func TestThePlanOfATestnetIsRemovedLast(t *testing.T) {
-	l := layout{dir: t.TempDir()}
-	require.NoError(t, l.save(plan{}))
+	l := Layout{Dir: t.TempDir()}
+	require.NoError(t, l.Save(Plan{}))
 	for i := range 20 {
-		require.NoError(t, os.Mkdir(l.home(fmt.Sprintf("n%d", i)), 0o700))
+		require.NoError(t, os.Mkdir(l.Home(fmt.Sprintf("n%d", i)), 0o700))
 	}
 	watch, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	require.NoError(t, err)
 	defer unix.Close(watch)
-	_, err = unix.InotifyAddWatch(watch, l.dir, unix.IN_DELETE)
+	_, err = unix.InotifyAddWatch(watch, l.Dir, unix.IN_DELETE)
 	require.NoError(t, err)
 
 	require.NoError(t, l.remove())
-	require.NoDirExists(t, l.dir)
+	require.NoDirExists(t, l.Dir)
 	events := make([]byte, 4096)
 	n, err := unix.Read(watch, events)
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func TestBadNamesAreUsageErrors(t *testing.T) {
 		requireCode(t, err, node.CodeBadUsage, node.ExitUsage)
 	}
 	for _, name := range []string{"a", "0", "-", strings.Repeat("a", 24)} {
-		_, err := Options{Name: name, Dir: t.TempDir()}.layout()
+		_, err := Options{Name: name, Dir: t.TempDir()}.Layout()
 		require.NoError(t, err)
 	}
 }
@@ -46,19 +46,19 @@ func TestBadSizesAreUsageErrors(t *testing.T) {
 func TestRootDirectoryComesFromHomeOrEnvironment(t *testing.T) {
 	t.Setenv("HOME", "/home/x")
 	t.Setenv("P2PNODE_TESTNET_DIR", "")
-	l, err := Options{}.layout()
+	l, err := Options{}.Layout()
 	require.NoError(t, err)
-	require.Equal(t, "/home/x/.p2pnode-testnet/default", l.dir)
+	require.Equal(t, "/home/x/.p2pnode-testnet/default", l.Dir)
 
 	t.Setenv("P2PNODE_TESTNET_DIR", "/var/tmp/nets")
-	l, err = Options{Name: "b"}.layout()
+	l, err = Options{Name: "b"}.Layout()
 	require.NoError(t, err)
-	require.Equal(t, "/var/tmp/nets/b", l.dir)
-	require.Equal(t, "testnet-b", l.network())
+	require.Equal(t, "/var/tmp/nets/b", l.Dir)
+	require.Equal(t, "testnet-b", l.Network())
 
-	l, err = Options{Dir: "here"}.layout()
+	l, err = Options{Dir: "here"}.Layout()
 	require.NoError(t, err)
-	require.True(t, filepath.IsAbs(l.dir))
+	require.True(t, filepath.IsAbs(l.Dir))
 }
 
 func TestUnusableDirectoryIsReportedWithAHint(t *testing.T) {
@@ -128,7 +128,7 @@ func TestNodesDoNotInheritP2PNODEVariables(t *testing.T) {
 	t.Setenv("P2PNODE_NETWORK_NAME", "production")
 	t.Setenv("P2PNODE_HOME", "/precious")
 	t.Setenv("OTHER", "kept")
-	env := environment("P2PNODE_HOME=/mine")
+	env := Environment("P2PNODE_HOME=/mine")
 	require.Contains(t, env, "OTHER=kept")
 	var ours []string
 	for _, e := range env {
@@ -141,13 +141,13 @@ func TestNodesDoNotInheritP2PNODEVariables(t *testing.T) {
 
 func TestUnknownTestnetOrNodeIsNotFound(t *testing.T) {
 	o := Options{Dir: t.TempDir(), Binary: os.Args[0]}
-	l, err := o.layout()
+	l, err := o.Layout()
 	require.NoError(t, err)
 	_, err = Status(t.Context(), o)
 	requireCode(t, err, node.CodeUnknownTestnet, node.ExitNotFound)
 
-	require.NoError(t, os.MkdirAll(l.home("n1"), 0o700))
-	require.NoError(t, l.save(plan{Nodes: []planned{{Name: "n1", Port: 20001}}}))
+	require.NoError(t, os.MkdirAll(l.Home("n1"), 0o700))
+	require.NoError(t, l.Save(Plan{Nodes: []PlannedNode{{Name: "n1", Port: 20001}}}))
 	for _, name := range []string{"n2", "", "..", "N1"} {
 		_, err = Kill(t.Context(), o, name)
 		requireCode(t, err, node.CodeUnknownTestnet, node.ExitNotFound)
@@ -163,10 +163,10 @@ func TestUnknownTestnetOrNodeIsNotFound(t *testing.T) {
 func TestLocateFindsANodeByName(t *testing.T) {
 	o := Options{Dir: t.TempDir()}
 	for _, name := range []string{DefaultName, "b"} {
-		l, err := Options{Name: name, Dir: o.Dir}.layout()
+		l, err := Options{Name: name, Dir: o.Dir}.Layout()
 		require.NoError(t, err)
-		require.NoError(t, os.MkdirAll(l.dir, 0o700))
-		require.NoError(t, l.save(plan{Nodes: []planned{{Name: "n1"}}}))
+		require.NoError(t, os.MkdirAll(l.Dir, 0o700))
+		require.NoError(t, l.Save(Plan{Nodes: []PlannedNode{{Name: "n1"}}}))
 	}
 	home, api, err := Locate(o, "n1")
 	require.NoError(t, err)
@@ -184,13 +184,13 @@ func TestLocateFindsANodeByName(t *testing.T) {
 func TestPortsOfOtherTestnetsCountAsTaken(t *testing.T) {
 	root := t.TempDir()
 	for name, port := range map[string]int{"a": 20001, "b": 20002} {
-		l := layout{root: root, dir: filepath.Join(root, name)}
-		require.NoError(t, os.MkdirAll(l.dir, 0o700))
-		require.NoError(t, l.save(plan{Nodes: []planned{{Name: "n1", Port: port}}}))
+		l := Layout{Root: root, Dir: filepath.Join(root, name)}
+		require.NoError(t, os.MkdirAll(l.Dir, 0o700))
+		require.NoError(t, l.Save(Plan{Nodes: []PlannedNode{{Name: "n1", Port: port}}}))
 	}
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "broken"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(root, "broken", "testnet.json"), []byte("{"), 0o600))
-	taken, err := layout{root: root, dir: filepath.Join(root, "a")}.takenPorts()
+	taken, err := Layout{Root: root, Dir: filepath.Join(root, "a")}.takenPorts()
 	require.NoError(t, err)
 	require.Equal(t, map[int]bool{20002: true}, taken)
 }

@@ -20,7 +20,7 @@ const looksAtOnce = 8
 
 // look fills in the fields that come from the node's API: identity, members and fingerprints. It returns an error if
 // the node does not respond.
-func (l layout) look(ctx context.Context, n *Node) error {
+func (l Layout) look(ctx context.Context, n *Node) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	c, err := api.NewClient("unix:" + n.API)
@@ -74,7 +74,7 @@ func censusOf(members []api.Member, nodes []Node) (c census) {
 }
 
 // ready returns nil if the node's readiness probe succeeds.
-func (l layout) ready(ctx context.Context, n Node) error {
+func (l Layout) ready(ctx context.Context, n Node) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	c, err := api.NewClient("unix:" + n.API)
@@ -87,7 +87,7 @@ func (l layout) ready(ctx context.Context, n Node) error {
 }
 
 // survey returns the current state of every node in the plan.
-func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
+func (l Layout) survey(ctx context.Context, p Plan) ([]Node, error) {
 	nodes := make([]Node, len(p.Nodes))
 	var g errgroup.Group
 	g.SetLimit(looksAtOnce)
@@ -113,17 +113,17 @@ func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 }
 
 // node returns what is known about a node without querying it. State is StateSilent if its process is running.
-func (l layout) node(pn planned) Node {
-	n := Node{Name: pn.Name, ID: pn.ID, State: StateKilled, Address: pn.address(), Home: l.home(pn.Name),
-		Network: l.network(), Fingerprints: map[string]string{}}
+func (l Layout) node(pn PlannedNode) Node {
+	n := Node{Name: pn.Name, ID: pn.ID, State: StateKilled, Address: pn.Address(), Home: l.Home(pn.Name),
+		Network: l.Network(), Fingerprints: map[string]string{}}
 	if pn.ID != "" {
-		n.TCP = pn.tcpAddress() + "/p2p/" + pn.ID
+		n.TCP = pn.TCPAddress() + "/p2p/" + pn.ID
 	}
 	if pn.WebSocketPort != 0 && pn.ID != "" {
 		n.WebSocket = pn.webSocketAddress() + "/p2p/" + pn.ID
 	}
-	if p, err := l.process(pn.Name); err == nil {
-		n.State, n.PID, n.API, n.Paused = StateSilent, p.pid, l.socket(pn.Name), p.paused()
+	if p, err := l.Process(pn.Name); err == nil {
+		n.State, n.PID, n.API, n.Paused = StateSilent, p.PID, l.Socket(pn.Name), p.paused()
 	}
 	return n
 }
@@ -147,7 +147,7 @@ func count(nodes []Node) {
 // the most common state are not listed for their state.
 //
 // A resumed testnet may have members from outside, and nodes that have joined or left topics. Neither counts as a difference.
-func (p plan) odd(nodes []Node) map[string]string {
+func (p Plan) odd(nodes []Node) map[string]string {
 	most := slices.MaxFunc(nodes, func(a, b Node) int { return a.Agrees - b.Agrees })
 	blame := map[string]string{}
 	for _, n := range nodes {

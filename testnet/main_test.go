@@ -2,7 +2,6 @@ package testnet
 
 import (
 	"context"
-	"debug/buildinfo"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,8 +20,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
-	"github.com/p2pnode/p2pnode/testnet/testkit/porttest"
 )
 
 // helperEnv makes this test binary act as one of the helper programs below.
@@ -42,10 +38,7 @@ func TestMain(m *testing.M) {
 	if name := os.Getenv(helperEnv); name != "" {
 		os.Exit(helpers[name](os.Args[1:]))
 	}
-	if signal.Ignored(syscall.SIGHUP) { // under nohup; nodes would inherit an ignored signal, but not a handled one
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
-	os.Exit(testbin.Main(m))
+	os.Exit(m.Run())
 }
 
 // helpWait runs until SIGTERM.
@@ -159,10 +152,10 @@ func atEnd(t testing.TB, o Options) Options {
 // requireNoProcess looks in the system's list of processes, not in the testnet's own files.
 func requireNoProcess(t testing.TB, o Options) {
 	t.Helper()
-	l, err := o.layout()
+	l, err := o.Layout()
 	require.NoError(t, err)
-	out, err := exec.Command("pgrep", "-f", "run --home "+regexp.QuoteMeta(l.dir+"/")).Output()
-	require.Equal(t, 1, exitCode(t, err), "processes of %s are left: %s", l.dir, out)
+	out, err := exec.Command("pgrep", "-f", "run --home "+regexp.QuoteMeta(l.Dir+"/")).Output()
+	require.Equal(t, 1, exitCode(t, err), "processes of %s are left: %s", l.Dir, out)
 }
 
 // helperCommand returns the command for a helper, without starting it.
@@ -176,7 +169,7 @@ func helperCommand(t *testing.T, helper string, args ...string) *exec.Cmd {
 }
 
 // startHelper runs a helper with a home and a pid file of its own, and returns when it has printed its first line.
-func startHelper(t *testing.T, helper string, args ...string) process {
+func startHelper(t *testing.T, helper string, args ...string) Process {
 	t.Helper()
 	cmd := helperCommand(t, helper, args...)
 	out, err := cmd.StdoutPipe()
@@ -199,30 +192,7 @@ func startHelper(t *testing.T, helper string, args ...string) process {
 		_ = cmd.Process.Kill()
 		<-waited
 	})
-	return process{pid: cmd.Process.Pid, home: home, local: true}
-}
-
-// real returns the options for a testnet of p2pnode with its own directory and ports. Its processes are stopped at the end of t.
-func real(t testing.TB) Options {
-	t.Helper()
-	// The deadline allows for other tests that run at the same time.
-	o := Options{Binary: testbin.Current(t), Dir: t.TempDir(), Deadline: 2 * time.Minute}
-	porttest.ReserveForTestnets(t, o.Dir)
-	return atEnd(t, o)
-}
-
-func TestNodesHaveTheRaceDetectorIfTheTestsDo(t *testing.T) {
-	info, err := buildinfo.ReadFile(testbin.Current(t))
-	require.NoError(t, err)
-	require.Equal(t, testbin.Raced(), slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}))
-}
-
-// command returns a command that is interrupted when ctx is done.
-func command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = 5 * time.Second
-	return cmd
+	return Process{PID: cmd.Process.Pid, home: home, local: true}
 }
 
 // exitCode returns the exit code for the error of a finished command, or -1 if a signal killed it.

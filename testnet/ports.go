@@ -21,8 +21,8 @@ const (
 )
 
 // portRange returns the ports that the testnets in l.root may use: those that its ports.txt names, or the default range.
-func (l layout) portRange() (first, last int, err error) {
-	file := filepath.Join(l.root, "ports.txt")
+func (l Layout) portRange() (first, last int, err error) {
+	file := filepath.Join(l.Root, "ports.txt")
 	text, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return firstPort, lastPort, nil
@@ -36,7 +36,7 @@ func (l layout) portRange() (first, last int, err error) {
 }
 
 // assignPorts gives the nodes the ports that they lack. The caller holds the lock on ports.
-func (l layout) assignPorts(nodes []planned) error {
+func (l Layout) assignPorts(nodes []PlannedNode) error {
 	taken, err := l.takenPorts()
 	if err != nil {
 		return err
@@ -61,13 +61,13 @@ func (l layout) assignPorts(nodes []planned) error {
 
 // freePorts picks n ports on which loopback is free for both TCP and UDP, none of them in taken. The search starts at a port that
 // depends only on the testnet's directory, so the same testnet gets the same ports again.
-func (l layout) freePorts(n int, taken map[int]bool) ([]int, error) {
+func (l Layout) freePorts(n int, taken map[int]bool) ([]int, error) {
 	first, last, err := l.portRange()
 	if err != nil {
 		return nil, err
 	}
 	h := fnv.New32a()
-	h.Write([]byte(l.dir))
+	h.Write([]byte(l.Dir))
 	span := last - first + 1
 	start := int(h.Sum32() % uint32(span))
 	var ports []int

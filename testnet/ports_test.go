@@ -14,8 +14,8 @@ import (
 )
 
 func TestFreePortsSkipsPortsThatAreTaken(t *testing.T) {
-	root := layout{root: t.TempDir()}
-	porttest.ReserveForTestnets(t, root.root)
+	root := Layout{Root: t.TempDir()}
+	porttest.ReserveForTestnets(t, root.Root)
 	lowest, highest, err := root.portRange()
 	require.NoError(t, err)
 	first, err := root.freePorts(3, nil)
@@ -57,12 +57,12 @@ func TestFreePortsSkipsPortsThatAreTaken(t *testing.T) {
 }
 
 func TestPortRangeComesFromTheFile(t *testing.T) {
-	l := layout{root: t.TempDir()}
+	l := Layout{Root: t.TempDir()}
 	first, last, err := l.portRange()
 	require.NoError(t, err)
 	require.Equal(t, []int{firstPort, lastPort}, []int{first, last})
 
-	file := filepath.Join(l.root, "ports.txt")
+	file := filepath.Join(l.Root, "ports.txt")
 	require.NoError(t, os.WriteFile(file, []byte("5000-5010\r\n"), 0o600))
 	first, last, err = l.portRange()
 	require.NoError(t, err)

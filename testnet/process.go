@@ -38,9 +38,9 @@ const (
 	dataDirLock = "LOCK"   // see node.LockDir
 )
 
-// process is one run of the node in a home directory.
-type process struct {
-	pid   int
+// Process is one run of the node in a home directory.
+type Process struct {
+	PID   int
 	home  string
 	local bool // pid is valid here, so the process may be signalled
 }
@@ -79,46 +79,46 @@ func readPID(file string) (pid int, space string) {
 }
 
 // findProcess returns the process of the node in home, or os.ErrProcessDone if there is none.
-func findProcess(home string) (process, error) {
+func findProcess(home string) (Process, error) {
 	file := filepath.Join(home, pidFile)
 	for began := time.Now(); time.Since(began) < pidWait; time.Sleep(pollProcess) {
 		pid, space := readPID(file)
 		local := space != "" && space == pidSpace()
 		held, err := isHeld(file)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return process{}, err
+			return Process{}, err
 		}
 		if !held {
 			return dataDirHolder(home)
 		}
 		if again, _ := readPID(file); pid > 0 && pid == again { // otherwise a restart has replaced the file
-			return process{pid: pid, home: home, local: local}, nil
+			return Process{PID: pid, home: home, local: local}, nil
 		}
 		// The command that starts the node has not written the pid yet, or was killed before it could.
 		if p, err := dataDirHolder(home); err == nil {
 			return p, nil
 		}
 	}
-	return process{}, fmt.Errorf("%s is locked, but names no process: find the node with 'ps', and kill it", file)
+	return Process{}, fmt.Errorf("%s is locked, but names no process: find the node with 'ps', and kill it", file)
 }
 
 // dataDirHolder returns the node that uses home as its data directory, or os.ErrProcessDone. This finds a node without a locked pid
 // file, such as one that the user started. It does not test the directory's lock, which would make a starting node fail.
-func dataDirHolder(home string) (process, error) {
+func dataDirHolder(home string) (Process, error) {
 	info, err := node.ReadLock(home)
 	if err != nil || info.PID <= 0 {
-		return process{}, os.ErrProcessDone
+		return Process{}, os.ErrProcessDone
 	}
 	if info.API == "" { // a command such as init
-		return process{}, os.ErrProcessDone
+		return Process{}, os.ErrProcessDone
 	}
 	if hasOpen(info.PID, filepath.Join(home, dataDirLock)) {
-		return process{pid: info.PID, home: home, local: true}, nil
+		return Process{PID: info.PID, home: home, local: true}, nil
 	}
 	if withNodeOf(home, func(context.Context, *api.Client) {}) {
-		return process{pid: info.PID, home: home}, nil
+		return Process{PID: info.PID, home: home}, nil
 	}
-	return process{}, os.ErrProcessDone
+	return Process{}, os.ErrProcessDone
 }
 
 // withNodeOf calls f if the node that uses home answers on its API, and reports whether it did. The address may lead to another
@@ -156,31 +156,31 @@ func awaitUnused(home string) error {
 	}
 }
 
-// alive reports whether this process is still running.
-func (p process) alive() bool {
+// Alive reports whether this process is still running.
+func (p Process) Alive() bool {
 	now, err := findProcess(p.home)
-	return err == nil && now.pid == p.pid
+	return err == nil && now.PID == p.PID
 }
 
 // paused reports whether Pause has stopped the process.
-func (p process) paused() bool {
+func (p Process) paused() bool {
 	_, err := os.Stat(filepath.Join(p.home, pausedFile))
 	return err == nil
 }
 
-// signal sends sig to this process, or returns os.ErrProcessDone.
-func (p process) signal(sig syscall.Signal) error {
+// Signal sends sig to this process, or returns os.ErrProcessDone.
+func (p Process) Signal(sig syscall.Signal) error {
 	// The handle is taken before the check. On Linux and Windows it cannot come to mean another process afterwards.
-	h, err := os.FindProcess(p.pid)
+	h, err := os.FindProcess(p.PID)
 	if err == nil {
 		defer h.Release()
 	}
-	if !p.alive() {
+	if !p.Alive() {
 		return os.ErrProcessDone
 	}
 	if !p.local {
 		return node.NewError(node.CodeTestnetRuns, nil,
-			fmt.Sprintf("the node in %s was not started by a testnet command here, so pid %d may be another program", p.home, p.pid),
+			fmt.Sprintf("the node in %s was not started by a testnet command here, so pid %d may be another program", p.home, p.PID),
 			"run this command in the container or on the machine where the node runs, or stop the node by other means")
 	}
 	if err != nil {
@@ -190,22 +190,22 @@ func (p process) signal(sig syscall.Signal) error {
 }
 
 // terminate asks the node to leave its network and exit. One that cannot get SIGTERM is asked through its API.
-func (p process) terminate() error {
+func (p Process) terminate() error {
 	if !p.local || runtime.GOOS == "windows" {
 		withNodeOf(p.home, func(ctx context.Context, c *api.Client) { _ = c.Stop(ctx) }) // stop reports a node that goes on
 		return nil
 	}
-	if err := p.signal(syscall.SIGTERM); err != nil {
+	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
 	return p.setPaused(false)
 }
 
-// gone waits until the process has exited or ctx is done.
-func (p process) gone(ctx context.Context) error {
+// Gone waits until the process has exited or ctx is done.
+func (p Process) Gone(ctx context.Context) error {
 	tick := time.NewTicker(pollProcess)
 	defer tick.Stop()
-	for p.alive() {
+	for p.Alive() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -217,21 +217,21 @@ func (p process) gone(ctx context.Context) error {
 
 // stop sends SIGTERM to all of ps, and SIGKILL to those still running after grace or when ctx is done. It returns how
 // many were running.
-func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
-	ps = slices.DeleteFunc(slices.Clone(ps), func(p process) bool { return !p.alive() })
+func stop(ctx context.Context, grace time.Duration, ps []Process) (int, error) {
+	ps = slices.DeleteFunc(slices.Clone(ps), func(p Process) bool { return !p.Alive() })
 	for _, p := range ps {
 		if err := p.terminate(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			return 0, fmt.Errorf("stop process %d: %w", p.pid, err)
+			return 0, fmt.Errorf("stop process %d: %w", p.PID, err)
 		}
 	}
-	if slices.ContainsFunc(ps, func(p process) bool { return !p.local }) {
+	if slices.ContainsFunc(ps, func(p Process) bool { return !p.local }) {
 		grace = max(grace, leaveGrace) // SIGKILL cannot follow
 	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	var firstErr error
 	for _, p := range ps {
-		if p.gone(ctx) != nil {
+		if p.Gone(ctx) != nil {
 			firstErr = cmp.Or(firstErr, kill(p))
 		}
 	}
@@ -242,14 +242,14 @@ func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 }
 
 // kill sends SIGKILL to p and waits for it to exit.
-func kill(p process) error {
-	if err := p.signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("kill process %d: %w", p.pid, err)
+func kill(p Process) error {
+	if err := p.Signal(syscall.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("kill process %d: %w", p.PID, err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killWait)
 	defer cancel()
-	if err := p.gone(ctx); err != nil {
-		return fmt.Errorf("process %d is still running after SIGKILL: %w", p.pid, err)
+	if err := p.Gone(ctx); err != nil {
+		return fmt.Errorf("process %d is still running after SIGKILL: %w", p.PID, err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func TestExitedProcessIsNotAliveEvenBeforeItIsReaped(t *testing.T) {
 
 	p, err := findProcess(home)
 	require.NoError(t, err)
-	require.Equal(t, cmd.Process.Pid, p.pid)
+	require.Equal(t, cmd.Process.Pid, p.PID)
 	require.NoError(t, kill(p))
 	_, err = findProcess(home)
 	require.ErrorIs(t, err, os.ErrProcessDone)
@@ -40,21 +40,21 @@ func TestStopEndsProcessesEvenIfTheyIgnoreSIGTERM(t *testing.T) {
 	gone := startHelper(t, "wait")
 	require.NoError(t, kill(gone))
 
-	n, err := stop(t.Context(), 100*time.Millisecond, []process{polite, stubborn, gone})
+	n, err := stop(t.Context(), 100*time.Millisecond, []Process{polite, stubborn, gone})
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
-	require.False(t, polite.alive())
-	require.False(t, stubborn.alive())
+	require.False(t, polite.Alive())
+	require.False(t, stubborn.Alive())
 }
 
 func TestStopKillsAtOnceWhenTheContextEnds(t *testing.T) {
 	stubborn := startHelper(t, "stubborn")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	n, err := stop(ctx, time.Hour, []process{stubborn})
+	n, err := stop(ctx, time.Hour, []Process{stubborn})
 	require.NoError(t, err)
 	require.Equal(t, 1, n)
-	require.False(t, stubborn.alive())
+	require.False(t, stubborn.Alive())
 }
 
 func TestReusedPIDIsNotSignalled(t *testing.T) {
@@ -64,16 +64,16 @@ func TestReusedPIDIsNotSignalled(t *testing.T) {
 		"in the data directory's lock": {dataDirLock, `{"pid":%d,"api":"off"}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stale := process{pid: foreign.pid, home: t.TempDir(), local: true}
-			require.NoError(t, writeFile(filepath.Join(stale.home, c.file), fmt.Appendf(nil, c.format, foreign.pid)))
+			stale := Process{PID: foreign.PID, home: t.TempDir(), local: true}
+			require.NoError(t, writeFile(filepath.Join(stale.home, c.file), fmt.Appendf(nil, c.format, foreign.PID)))
 			_, err := findProcess(stale.home)
 			require.ErrorIs(t, err, os.ErrProcessDone)
 
 			require.NoError(t, kill(stale))
-			n, err := stop(t.Context(), time.Second, []process{stale})
+			n, err := stop(t.Context(), time.Second, []Process{stale})
 			require.NoError(t, err)
 			require.Zero(t, n)
-			require.True(t, foreign.alive())
+			require.True(t, foreign.Alive())
 		})
 	}
 }
@@ -101,16 +101,16 @@ func TestPIDFromElsewhereIsNotSignalled(t *testing.T) {
 	pid, err := createPIDFile(home)
 	require.NoError(t, err)
 	defer pid.Close()
-	fmt.Fprintf(pid, "%d\nelsewhere\n", foreign.pid)
+	fmt.Fprintf(pid, "%d\nelsewhere\n", foreign.PID)
 	p, err := findProcess(home)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
-		_, stopErr := stop(t.Context(), time.Second, []process{p})
+		_, stopErr := stop(t.Context(), time.Second, []Process{p})
 		for _, err := range []error{stopErr, kill(p), p.setPaused(true)} {
 			requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
 		}
 	})
-	require.True(t, foreign.alive())
+	require.True(t, foreign.Alive())
 }
 
 func TestLookingForANodeDoesNotKeepOneFromStarting(t *testing.T) {
@@ -134,14 +134,14 @@ func TestLookingForANodeDoesNotKeepOneFromStarting(t *testing.T) {
 }
 
 func TestHomeInUseByAnUnknownProcessIsNotRemoved(t *testing.T) {
-	l := layout{dir: t.TempDir()}
-	require.NoError(t, os.Mkdir(l.home("n1"), 0o700))
-	release, err := node.LockDir(l.home("n2"), node.LockInfo{PID: 17, API: "off"})
+	l := Layout{Dir: t.TempDir()}
+	require.NoError(t, os.Mkdir(l.Home("n1"), 0o700))
+	release, err := node.LockDir(l.Home("n2"), node.LockInfo{PID: 17, API: "off"})
 	require.NoError(t, err)
 	defer release()
 	synctest.Test(t, func(t *testing.T) { requireCode(t, l.remove(), node.CodeTestnetRuns, node.ExitConflict) })
-	require.DirExists(t, l.home("n1"))
-	require.DirExists(t, l.home("n2"))
+	require.DirExists(t, l.Home("n1"))
+	require.DirExists(t, l.Home("n2"))
 }
 
 func TestCommandThatLocksAHomeIsNotANode(t *testing.T) {

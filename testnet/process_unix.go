@@ -26,11 +26,11 @@ func isHeld(file string) (bool, error) {
 }
 
 // setPaused pauses or resumes the process.
-func (p process) setPaused(paused bool) error {
+func (p Process) setPaused(paused bool) error {
 	if paused {
-		return p.signal(syscall.SIGSTOP)
+		return p.Signal(syscall.SIGSTOP)
 	}
-	return p.signal(syscall.SIGCONT)
+	return p.Signal(syscall.SIGCONT)
 }
 
 // become replaces this process with a program. It returns only an error.

@@ -37,7 +37,7 @@ func isHeld(file string) (bool, error) {
 	return false, windows.CloseHandle(probe)
 }
 
-func (process) setPaused(bool) error {
+func (Process) setPaused(bool) error {
 	return node.NewError(node.CodeBadUsage, errors.ErrUnsupported, "a node cannot be paused on Windows, which has no SIGSTOP",
 		"use 'p2pnode testnet partition', or run the testnet in WSL")
 }

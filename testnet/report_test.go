@@ -91,9 +91,9 @@ func TestJSONReportHasOneLinePerNode(t *testing.T) {
 func TestAgreementRequiresAllTopicsToMatch(t *testing.T) {
 	r := sample()
 	r.Nodes = r.Nodes[:2]
-	require.Empty(t, plan{}.odd(r.Nodes))
+	require.Empty(t, Plan{}.odd(r.Nodes))
 	r.Nodes[1].Fingerprints = map[string]string{"main": r.Nodes[0].Fingerprints["main"], "members": strings.Repeat("2", 64)}
 	count(r.Nodes)
 	require.Equal(t, 1, r.Nodes[0].Agrees)
-	require.Equal(t, map[string]string{"n2": "has a different state than n1"}, plan{}.odd(r.Nodes))
+	require.Equal(t, map[string]string{"n2": "has a different state than n1"}, Plan{}.odd(r.Nodes))
 }

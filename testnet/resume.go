@@ -14,39 +14,39 @@ import (
 )
 
 // stopped returns the plan of a testnet of which no node runs. The plan is empty if there is no testnet.
-func (l layout) stopped() (plan, error) {
+func (l Layout) stopped() (Plan, error) {
 	if err := l.checkOwn(); err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	running, err := l.processes()
 	if err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	if len(running) > 0 {
-		return plan{}, node.NewError(node.CodeTestnetRuns, nil, fmt.Sprintf("testnet %q is already running", l.name),
+		return Plan{}, node.NewError(node.CodeTestnetRuns, nil, fmt.Sprintf("testnet %q is already running", l.Name),
 			"start another one with --name, or stop and erase it with 'p2pnode testnet down"+l.nameFlag()+"'")
 	}
-	p, err := l.load()
+	p, err := l.Load()
 	if errors.Is(err, os.ErrNotExist) {
-		return plan{}, nil
+		return Plan{}, nil
 	}
 	return p, err
 }
 
 // prepareAgain is prepare for a stopped testnet. It replaces the ports that other programs have taken meanwhile.
-func (l layout) prepareAgain(ctx context.Context, p plan, o Options, n int) (plan, error) {
+func (l Layout) prepareAgain(ctx context.Context, p Plan, o Options, n int) (Plan, error) {
 	if n < len(p.Nodes) {
-		return plan{}, node.NewError(node.CodeBadUsage, nil,
-			fmt.Sprintf("testnet %q is stopped, and has %d nodes, not %d", l.name, len(p.Nodes), n),
+		return Plan{}, node.NewError(node.CodeBadUsage, nil,
+			fmt.Sprintf("testnet %q is stopped, and has %d nodes, not %d", l.Name, len(p.Nodes), n),
 			"to resume it, leave out the number; "+l.downHint())
 	}
 	if err := l.checkSettings(p, o); err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	for i := range p.Nodes {
 		pn := &p.Nodes[i]
-		if err := awaitUnused(l.home(pn.Name)); err != nil {
-			return plan{}, err
+		if err := awaitUnused(l.Home(pn.Name)); err != nil {
+			return Plan{}, err
 		}
 		l.browsers = l.browsers || pn.WebSocketPort != 0
 		for _, port := range []*int{&pn.Port, &pn.WebSocketPort} {
@@ -61,8 +61,8 @@ func (l layout) prepareAgain(ctx context.Context, p plan, o Options, n int) (pla
 
 // checkSettings fails unless the stopped testnet already has the voters and settings that o asks for. The user may have edited
 // the nodes' files, so they are never written again.
-func (l layout) checkSettings(p plan, o Options) error {
-	paths, err := node.HomePaths(l.home(p.Nodes[0].Name))
+func (l Layout) checkSettings(p Plan, o Options) error {
+	paths, err := node.HomePaths(l.Home(p.Nodes[0].Name))
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (l layout) checkSettings(p plan, o Options) error {
 	stored := strings.Split(string(text), "\n")
 	lacks := func(line string) bool { return line != "" && !slices.Contains(stored, line) }
 	if o.Voters > len(p.Nodes) || slices.ContainsFunc(strings.Split(wanted, "\n"), lacks) {
-		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("testnet %q is stopped, and has other voters or settings", l.name),
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("testnet %q is stopped, and has other voters or settings", l.Name),
 			"to resume it, leave out --voters and --set; "+l.downHint())
 	}
 	return nil
@@ -82,16 +82,16 @@ func (l layout) checkSettings(p plan, o Options) error {
 
 // startTogether is start for nodes that have run before. It starts all of them before it waits, because a voter is not ready
 // without the others.
-func (l layout) startTogether(ctx context.Context, p plan) (children []*child, err error) {
+func (l Layout) startTogether(ctx context.Context, p Plan) (children []*Child, err error) {
 	for i, pn := range p.Nodes {
-		c, err := l.spawn(pn, l.bootstraps(p, i))
+		c, err := l.Spawn(pn, l.Bootstraps(p, i))
 		if err != nil {
 			return nil, err
 		}
 		children = append(children, c)
 	}
 	for i, c := range children {
-		if p.Nodes[i].ID, err = c.ready(ctx); err != nil {
+		if p.Nodes[i].ID, err = c.Ready(ctx); err != nil {
 			return nil, err
 		}
 	}

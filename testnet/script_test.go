@@ -112,8 +112,10 @@ func TestDemoLeavesAnExistingTestnetAlone(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "demo.sh"), text, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "testnet.sh"), []byte("#!/bin/sh\necho \"$1\"\n"), 0o700))
-	out, err := runIn(dir, filepath.Join(dir, "demo.sh"))
-	require.ErrorContains(t, err, "there is already a testnet named demo")
+	out, err := exec.Command(filepath.Join(dir, "demo.sh")).Output()
+	var failed *exec.ExitError
+	require.ErrorAs(t, err, &failed)
+	require.Contains(t, string(failed.Stderr), "there is already a testnet named demo")
 	require.Empty(t, out, "a command other than status has run")
 }
 

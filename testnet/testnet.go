@@ -85,25 +85,25 @@ type Node struct {
 
 // Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.
 func Status(ctx context.Context, o Options) (Report, error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return Report{}, err
 	}
-	p, err := l.load()
+	p, err := l.Load()
 	if err != nil {
 		return Report{}, err
 	}
 	nodes, err := l.survey(ctx, p)
-	return Report{Name: l.name, Nodes: nodes, Faults: l.faults(p), census: takeCensus(ctx, nodes)}, err
+	return Report{Name: l.Name, Nodes: nodes, Faults: l.faults(p), census: takeCensus(ctx, nodes)}, err
 }
 
 // List is Status without the queries, so it does not wait for any node. Every node that has a process is in StateSilent.
 func List(o Options) ([]Node, error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return nil, err
 	}
-	p, err := l.load()
+	p, err := l.Load()
 	nodes := make([]Node, len(p.Nodes))
 	for i, pn := range p.Nodes {
 		nodes[i] = l.node(pn)
@@ -115,7 +115,7 @@ func List(o Options) ([]Node, error) {
 // ends. It returns the number of processes stopped. If the testnet does not exist, existed is false and there is no error. If the
 // directory contains unrelated files, Down leaves it in place and returns a *node.Error with the code bad-usage.
 func Down(ctx context.Context, o Options) (stopped int, existed bool, err error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return 0, false, err
 	}
@@ -140,7 +140,7 @@ func Down(ctx context.Context, o Options) (stopped int, existed bool, err error)
 
 // Kill sends SIGKILL to a node's process and waits for it to exit. It is not an error if the node has no process.
 func Kill(ctx context.Context, o Options, name string) (Node, error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return Node{}, err
 	}
@@ -149,11 +149,11 @@ func Kill(ctx context.Context, o Options, name string) (Node, error) {
 		return Node{}, err
 	}
 	defer release()
-	p, i, err := l.find(name)
+	p, i, err := l.Find(name)
 	if err != nil {
 		return Node{}, err
 	}
-	proc, err := l.process(name)
+	proc, err := l.Process(name)
 	if err == nil {
 		err = kill(proc)
 	}
@@ -166,7 +166,7 @@ func Kill(ctx context.Context, o Options, name string) (Node, error) {
 // Restart starts a node again with the same home and ports, and waits until it is ready. If the node is still running, Restart first
 // stops it with SIGTERM.
 func Restart(ctx context.Context, o Options, name string) (Node, error) {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return Node{}, err
 	}
@@ -175,18 +175,18 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 		return Node{}, err
 	}
 	defer release()
-	p, i, err := l.find(name)
+	p, i, err := l.Find(name)
 	if err != nil {
 		return Node{}, err
 	}
-	proc, err := l.process(name)
+	proc, err := l.Process(name)
 	if err == nil {
-		_, err = stop(ctx, leaveGrace, []process{proc})
+		_, err = stop(ctx, leaveGrace, []Process{proc})
 	}
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return Node{}, err
 	}
-	if err := awaitUnused(l.home(name)); err != nil {
+	if err := awaitUnused(l.Home(name)); err != nil {
 		return Node{}, err
 	}
 	if err := l.writeRules(p); err != nil {
@@ -196,17 +196,17 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 }
 
 // startAgain starts node i of a testnet that is already up, and waits until it is ready.
-func (l layout) startAgain(ctx context.Context, o Options, p plan, i int) (Node, error) {
+func (l Layout) startAgain(ctx context.Context, o Options, p Plan, i int) (Node, error) {
 	ctx, cancel := o.withDeadline(ctx)
 	defer cancel()
-	c, err := l.spawn(p.Nodes[i], l.bootstraps(p, i))
+	c, err := l.Spawn(p.Nodes[i], l.Bootstraps(p, i))
 	if err != nil {
 		return Node{}, err
 	}
-	if p.Nodes[i].ID, err = c.ready(ctx); err != nil {
+	if p.Nodes[i].ID, err = c.Ready(ctx); err != nil {
 		return Node{}, err
 	}
-	if err := l.save(p); err != nil {
+	if err := l.Save(p); err != nil {
 		return Node{}, err
 	}
 	n := l.node(p.Nodes[i])
@@ -214,13 +214,13 @@ func (l layout) startAgain(ctx context.Context, o Options, p plan, i int) (Node,
 	return n, l.look(ctx, &n)
 }
 
-// bootstraps are the addresses that a restarted node joins through: of the first two others that run on its side of any partition.
-func (l layout) bootstraps(p plan, self int) []string {
+// Bootstraps are the addresses that a restarted node joins through: of the first two others that run on its side of any partition.
+func (l Layout) Bootstraps(p Plan, self int) []string {
 	var addrs []string
 	for i, pn := range p.Nodes {
 		reachable := p.Faults.groupOf(pn.Name) == p.Faults.groupOf(p.Nodes[self].Name)
 		if i != self && len(addrs) < 2 && pn.ID != "" && reachable && l.node(pn).State != StateKilled {
-			addrs = append(addrs, pn.dialAddress())
+			addrs = append(addrs, pn.DialAddress())
 		}
 	}
 	return addrs
@@ -228,29 +228,29 @@ func (l layout) bootstraps(p plan, self int) []string {
 
 // change acquires the testnet's lock, which commands hold while they change it. release removes the default directory of
 // testnets if it is then empty, and is not a link that the user has made.
-func (l layout) change(ctx context.Context) (release func(), err error) {
-	unlock, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
+func (l Layout) change(ctx context.Context) (release func(), err error) {
+	unlock, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.Name))
 	if err != nil {
 		return nil, err
 	}
 	return func() {
 		unlock()
-		if info, err := os.Lstat(l.root); l.defaultRoot && err == nil && info.IsDir() {
-			_ = os.Remove(l.root) // fails unless it is empty
+		if info, err := os.Lstat(l.Root); l.defaultRoot && err == nil && info.IsDir() {
+			_ = os.Remove(l.Root) // fails unless it is empty
 		}
 	}, nil
 }
 
 // Logs copies a node's log to w.
 func Logs(_ context.Context, o Options, name string, w io.Writer) error {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return err
 	}
-	if _, _, err := l.find(name); err != nil {
+	if _, _, err := l.Find(name); err != nil {
 		return err
 	}
-	f, err := os.Open(l.log(name))
+	f, err := os.Open(l.Log(name))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // the node was never started, so it has no log
 	}
@@ -266,17 +266,17 @@ func Logs(_ context.Context, o Options, name string, w io.Writer) error {
 // node. The command takes over standard input, signals and the exit code. Exec returns only if argv cannot be started. On Windows the
 // command is a child process, and the calling process exits when it ends.
 func Exec(o Options, name string, argv []string) error {
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return err
 	}
-	if _, _, err := l.find(name); err != nil {
+	if _, _, err := l.Find(name); err != nil {
 		return err
 	}
 	if len(argv) == 0 {
 		return node.NewError(node.CodeBadUsage, nil, "no command to run", "put the command after --")
 	}
-	bin := filepath.Dir(l.binary)
+	bin := filepath.Dir(l.Binary)
 	path, err := exec.LookPath(argv[0])
 	if own, ownErr := exec.LookPath(filepath.Join(bin, argv[0])); ownErr == nil && !strings.Contains(argv[0], "/") {
 		path, err = own, nil
@@ -284,7 +284,7 @@ func Exec(o Options, name string, argv []string) error {
 	if err != nil {
 		return node.NewError(node.CodeNotFound, err, fmt.Sprintf("no program %q", argv[0]), "")
 	}
-	return become(path, argv, environment("P2PNODE_HOME="+l.home(name), "P2PNODE_TESTNET_DIR="+l.root,
+	return become(path, argv, Environment("P2PNODE_HOME="+l.Home(name), "P2PNODE_TESTNET_DIR="+l.Root,
 		"PATH="+bin+string(filepath.ListSeparator)+os.Getenv("PATH")))
 }
 
@@ -295,7 +295,7 @@ func Locate(o Options, ref string) (home, api string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	return l.home(p.Nodes[i].Name), "unix:" + l.socket(p.Nodes[i].Name), nil
+	return l.Home(p.Nodes[i].Name), "unix:" + l.Socket(p.Nodes[i].Name), nil
 }
 
 // RunFlags returns the flags of `p2pnode run`, except --home, with which Restart would start the node that ref names. ref is as for Locate.
@@ -304,21 +304,21 @@ func RunFlags(o Options, ref string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.settingFlags(p.Nodes[i], l.bootstraps(p, i), p.Nodes[i].loopbackFlags()), nil
+	return l.settingFlags(p.Nodes[i], l.Bootstraps(p, i), p.Nodes[i].LoopbackFlags()), nil
 }
 
 // resolve returns the testnet of the node that ref names, and the node's index in its plan.
-func (o Options) resolve(ref string) (layout, plan, int, error) {
+func (o Options) resolve(ref string) (Layout, Plan, int, error) {
 	if name, n, ok := strings.Cut(ref, "/"); ok {
 		if name == "" {
-			return layout{}, plan{}, 0, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
+			return Layout{}, Plan{}, 0, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
 		}
 		o.Name, ref = name, n
 	}
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
-		return layout{}, plan{}, 0, err
+		return Layout{}, Plan{}, 0, err
 	}
-	p, i, err := l.find(ref)
+	p, i, err := l.Find(ref)
 	return l, p, i, err
 }

@@ -34,7 +34,7 @@ const (
 // unrelated files, or options that do not fit the stopped testnet), store-unreadable, testnet-runs or testnet-failed.
 func Up(ctx context.Context, o Options, n int) (Report, error) {
 	began := time.Now()
-	l, err := o.layout()
+	l, err := o.Layout()
 	if err != nil {
 		return Report{}, err
 	}
@@ -57,8 +57,8 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 	resumes := len(p.Nodes) > 0
 	if resumes {
 		p, err = l.prepareAgain(ctx, p, o, n)
-	} else if p, err = l.prepare(ctx, n); err == nil {
-		err = l.configure(p, o.Voters, o.Config)
+	} else if p, err = l.Prepare(ctx, n); err == nil {
+		err = l.Configure(p, o.Voters, o.Config)
 	}
 	if err != nil {
 		return Report{}, err
@@ -70,11 +70,11 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 
 	runCtx, cancel := o.withDeadline(ctx)
 	defer cancel()
-	nodes, err := l.bringUp(runCtx, p)
+	nodes, err := l.BringUp(runCtx, p)
 	if err != nil {
 		return Report{}, errors.Join(err, l.abandon(ctx.Err() != nil && !resumes))
 	}
-	return Report{Name: l.name, Nodes: nodes, Took: time.Since(began), Resumed: p.resumed}, nil
+	return Report{Name: l.Name, Nodes: nodes, Took: time.Since(began), Resumed: p.resumed}, nil
 }
 
 // errDeadline is the cause when Options.Deadline, not the caller's context, ended the wait.
@@ -88,16 +88,16 @@ func (o Options) withDeadline(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, d, errDeadline)
 }
 
-// prepare creates the directory of a new testnet, with homes and ports for n nodes.
-func (l layout) prepare(ctx context.Context, n int) (plan, error) {
-	if err := os.MkdirAll(l.dir, 0o700); err != nil {
-		return plan{}, placeError(err)
+// Prepare creates the directory of a new testnet, with homes and ports for n nodes.
+func (l Layout) Prepare(ctx context.Context, n int) (Plan, error) {
+	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
+		return Plan{}, placeError(err)
 	}
-	return l.extend(ctx, plan{}, n)
+	return l.extend(ctx, Plan{}, n)
 }
 
-// bringUp starts all nodes, waits until they agree, and returns them.
-func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
+// BringUp starts all nodes, waits until they agree, and returns them.
+func (l Layout) BringUp(ctx context.Context, p Plan) ([]Node, error) {
 	start := l.start
 	if p.resumed {
 		start = l.startTogether
@@ -106,10 +106,10 @@ func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.save(p); err != nil {
+	if err := l.Save(p); err != nil {
 		return nil, err
 	}
-	return l.converge(ctx, p, children)
+	return l.Converge(ctx, p, children)
 }
 
 // startsAtOnce is the number of nodes that start concurrently. On a few cores, more would only take CPU time from the nodes that they
@@ -118,15 +118,15 @@ const startsAtOnce = 16
 
 // start starts all nodes, waits until they are ready, and fills in their IDs. It starts the first node and then the
 // others in rounds. Each bootstraps from a node of an earlier round, chosen to spread the load.
-func (l layout) start(ctx context.Context, p plan) ([]*child, error) {
-	children := make([]*child, len(p.Nodes))
+func (l Layout) start(ctx context.Context, p Plan) ([]*Child, error) {
+	children := make([]*Child, len(p.Nodes))
 	run := func(i int, bootstrap ...string) error {
-		c, err := l.spawn(p.Nodes[i], bootstrap)
+		c, err := l.Spawn(p.Nodes[i], bootstrap)
 		if err != nil {
 			return err
 		}
 		children[i] = c
-		p.Nodes[i].ID, err = c.ready(ctx)
+		p.Nodes[i].ID, err = c.Ready(ctx)
 		return err
 	}
 	if err := run(0); err != nil {
@@ -136,7 +136,7 @@ func (l layout) start(ctx context.Context, p plan) ([]*child, error) {
 		next := min(ready+startsAtOnce, len(p.Nodes))
 		var g errgroup.Group
 		for i := ready; i < next; i++ {
-			g.Go(func() error { return run(i, p.Nodes[i%ready].dialAddress()) })
+			g.Go(func() error { return run(i, p.Nodes[i%ready].DialAddress()) })
 		}
 		if err := g.Wait(); err != nil {
 			return nil, err
@@ -146,15 +146,15 @@ func (l layout) start(ctx context.Context, p plan) ([]*child, error) {
 	return children, nil
 }
 
-// converge waits until all nodes agree.
-func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node, error) {
+// Converge waits until all nodes agree.
+func (l Layout) Converge(ctx context.Context, p Plan, children []*Child) ([]Node, error) {
 	tick := time.NewTicker(pollAgreement)
 	defer tick.Stop()
 	for {
 		if nodes, err := l.survey(ctx, p); err == nil && len(p.odd(nodes)) == 0 && l.founded(ctx, p) {
 			return nodes, nil
 		}
-		if i := slices.IndexFunc(children, (*child).ended); i >= 0 {
+		if i := slices.IndexFunc(children, (*Child).Ended); i >= 0 {
 			return nil, children[i].failed()
 		}
 		select {
@@ -169,26 +169,26 @@ func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node
 }
 
 // disagreement queries the nodes once more after the deadline, to report which ones differ.
-func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
+func (l Layout) disagreement(ctx context.Context, p Plan) ([]Node, error) {
 	nodes, err := l.survey(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	blame := p.odd(nodes)
 	if len(blame) == 0 && !l.founded(ctx, p) {
-		return nil, startError(errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.name), l.logHint("n1"))
+		return nil, startError(errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.Name), l.logHint("n1"))
 	}
 	if len(blame) == 0 {
 		return nodes, nil
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "testnet %q did not converge in time", l.name)
+	fmt.Fprintf(&b, "testnet %q did not converge in time", l.Name)
 	shown := 0
 	for _, n := range nodes {
 		if why, ok := blame[n.Name]; !ok {
 			continue
 		} else if shown++; shown <= tailsShown {
-			fmt.Fprintf(&b, "\n%s %s; its log ends:\n%s", n.Name, why, tail(l.log(n.Name)))
+			fmt.Fprintf(&b, "\n%s %s; its log ends:\n%s", n.Name, why, Tail(l.Log(n.Name)))
 		} else {
 			fmt.Fprintf(&b, "\n%s %s", n.Name, why)
 		}
@@ -204,13 +204,13 @@ func startError(cause error, detail, hint string) error {
 	return node.NewError(node.CodeTestnetFailed, cause, detail, hint)
 }
 
-func (l layout) logHint(name string) string {
+func (l Layout) logHint(name string) string {
 	return fmt.Sprintf("see the full log: p2pnode testnet logs%s %s", l.nameFlag(), name)
 }
 
 // abandon stops the nodes that a failed Up started. Unless remove is set, it keeps the files so that the logs can be
 // read.
-func (l layout) abandon(remove bool) error {
+func (l Layout) abandon(remove bool) error {
 	ps, err := l.processes()
 	if err != nil {
 		return err
@@ -222,28 +222,28 @@ func (l layout) abandon(remove bool) error {
 	return l.remove()
 }
 
-// child is a node's process that this program started.
-type child struct {
-	l      layout
-	name   string
-	proc   process
-	exited chan struct{} // closed when the process has ended
-	exit   error         // exit status; valid once exited is closed
+// Child is a node's process that this program started.
+type Child struct {
+	l       Layout
+	Name    string
+	Process Process
+	exited  chan struct{} // closed when the process has ended
+	exit    error         // exit status; valid once exited is closed
 }
 
-// spawn starts a node's process in a new session. The process is reaped if it exits while this program runs.
-func (l layout) spawn(n planned, bootstrap []string) (*child, error) {
-	return l.spawnBy((*exec.Cmd).Start, n, bootstrap, n.loopbackFlags()...)
+// Spawn starts a node's process in a new session. The process is reaped if it exits while this program runs.
+func (l Layout) Spawn(n PlannedNode, bootstrap []string) (*Child, error) {
+	return l.SpawnBy((*exec.Cmd).Start, n, bootstrap, n.LoopbackFlags()...)
 }
 
-// loopbackFlags returns the flags that keep the node on the loopback interface.
-func (n planned) loopbackFlags() []string {
-	return []string{"--profile", "local", "--listen", n.tcpAddress(), "--listen", n.address()}
+// LoopbackFlags returns the flags that keep the node on the loopback interface.
+func (n PlannedNode) LoopbackFlags() []string {
+	return []string{"--profile", "local", "--listen", n.TCPAddress(), "--listen", n.Address()}
 }
 
 // settingFlags returns flags together with the other flags of `p2pnode run` that configure n.
-func (l layout) settingFlags(n planned, bootstrap, flags []string) []string {
-	args := append([]string{"--network", l.network(), "--name", n.Name}, flags...)
+func (l Layout) settingFlags(n PlannedNode, bootstrap, flags []string) []string {
+	args := append([]string{"--network", l.Network(), "--name", n.Name}, flags...)
 	args = append(args, n.browserFlags()...)
 	if n.Coordinates {
 		args = append(args, "--coordinates")
@@ -254,30 +254,30 @@ func (l layout) settingFlags(n planned, bootstrap, flags []string) []string {
 	return args
 }
 
-// spawnBy is like spawn, with a custom start function and flags.
-func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []string, flags ...string) (*child, error) {
-	log, err := os.OpenFile(l.log(n.Name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+// SpawnBy is like spawn, with a custom start function and flags.
+func (l Layout) SpawnBy(start func(*exec.Cmd) error, n PlannedNode, bootstrap []string, flags ...string) (*Child, error) {
+	log, err := os.OpenFile(l.Log(n.Name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	pid, err := createPIDFile(l.home(n.Name))
+	pid, err := createPIDFile(l.Home(n.Name))
 	if err != nil {
 		return nil, err
 	}
 	defer pid.Close()
-	args := append([]string{"run", "--home", l.home(n.Name)}, l.settingFlags(n, bootstrap, flags)...)
-	cmd := exec.Command(l.binary, args...)
-	cmd.Env = environment()
-	cmd.Dir = l.home(n.Name)
+	args := append([]string{"run", "--home", l.Home(n.Name)}, l.settingFlags(n, bootstrap, flags)...)
+	cmd := exec.Command(l.Binary, args...)
+	cmd.Env = Environment()
+	cmd.Dir = l.Home(n.Name)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = pid, log, log
 	cmd.SysProcAttr = ownSession()
 	if err := start(cmd); err != nil {
 		return nil, startError(err, fmt.Sprintf("start %s: %v", n.Name, err), "")
 	}
-	c := &child{l: l, name: n.Name, exited: make(chan struct{})}
-	c.proc = process{pid: cmd.Process.Pid, home: l.home(n.Name), local: true}
-	err = writePID(pid, c.proc.pid)
+	c := &Child{l: l, Name: n.Name, exited: make(chan struct{})}
+	c.Process = Process{PID: cmd.Process.Pid, home: l.Home(n.Name), local: true}
+	err = writePID(pid, c.Process.PID)
 	go func() {
 		c.exit = cmd.Wait()
 		close(c.exited)
@@ -290,13 +290,13 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	return c, nil
 }
 
-// ready waits until the node is ready, and returns its peer ID.
-func (c *child) ready(ctx context.Context) (id string, err error) {
+// Ready waits until the node is ready, and returns its peer ID.
+func (c *Child) Ready(ctx context.Context) (id string, err error) {
 	tick := time.NewTicker(pollReady)
 	defer tick.Stop()
 	why := errors.New("it was never queried")
 	for {
-		n := Node{API: c.l.socket(c.name)}
+		n := Node{API: c.l.Socket(c.Name)}
 		err := c.l.ready(ctx, n)
 		if err == nil {
 			err = c.l.look(ctx, &n)
@@ -318,15 +318,15 @@ func (c *child) ready(ctx context.Context) (id string, err error) {
 }
 
 // late returns the error for a node that was not ready when ctx ended. why is the result of the last query.
-func (c *child) late(ctx context.Context, why error) error {
+func (c *Child) late(ctx context.Context, why error) error {
 	if !errors.Is(context.Cause(ctx), errDeadline) {
 		return ctx.Err()
 	}
 	return startError(why, fmt.Sprintf("%s was not ready in time: %v; its log ends:\n%s",
-		c.name, why, tail(c.l.log(c.name))), c.l.logHint(c.name))
+		c.Name, why, Tail(c.l.Log(c.Name))), c.l.logHint(c.Name))
 }
 
-func (c *child) ended() bool {
+func (c *Child) Ended() bool {
 	select {
 	case <-c.exited:
 		return true
@@ -336,17 +336,17 @@ func (c *child) ended() bool {
 }
 
 // failed returns the error for a process that exited unexpectedly.
-func (c *child) failed() error {
+func (c *Child) failed() error {
 	how := "exit status 0"
 	if c.exit != nil {
 		how = c.exit.Error()
 	}
 	return startError(c.exit, fmt.Sprintf("%s ended (%s); its log ends:\n%s",
-		c.name, how, tail(c.l.log(c.name))), c.l.logHint(c.name))
+		c.Name, how, Tail(c.l.Log(c.Name))), c.l.logHint(c.Name))
 }
 
-// tail returns the last lines of a log, indented.
-func tail(file string) string {
+// Tail returns the last lines of a log, indented.
+func Tail(file string) string {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return "  (" + err.Error() + ")"

@@ -121,16 +121,16 @@ func TestUpNamesTheNodeThatDisagrees(t *testing.T) {
 			t.Setenv("FAKE_MEMBERS", "3")
 			t.Setenv(c.env, "n2")
 			o := fake(t, "node")
-			l, err := o.layout()
+			l, err := o.Layout()
 			require.NoError(t, err)
-			p, err := l.prepare(t.Context(), 3)
+			p, err := l.Prepare(t.Context(), 3)
 			require.NoError(t, err)
 			children, err := l.start(t.Context(), p)
 			require.NoError(t, err)
 
 			ctx, cancel := Options{Deadline: time.Millisecond}.withDeadline(t.Context())
 			defer cancel()
-			_, err = l.converge(ctx, p, children)
+			_, err = l.Converge(ctx, p, children)
 			requireCode(t, err, node.CodeTestnetFailed, node.ExitCheck)
 			require.ErrorContains(t, err, `testnet "default" did not converge in time`)
 			require.ErrorContains(t, err, c.want)
@@ -143,14 +143,14 @@ func TestUpNamesTheNodeThatDisagrees(t *testing.T) {
 func TestUpNamesTheNodeThatExitsBeforeConvergence(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "0") // they never agree
 	o := fake(t, "node")
-	l, err := o.layout()
+	l, err := o.Layout()
 	require.NoError(t, err)
-	p, err := l.prepare(t.Context(), 2)
+	p, err := l.Prepare(t.Context(), 2)
 	require.NoError(t, err)
 	children, err := l.start(t.Context(), p)
 	require.NoError(t, err)
-	require.NoError(t, kill(children[1].proc))
-	_, err = l.converge(t.Context(), p, children)
+	require.NoError(t, kill(children[1].Process))
+	_, err = l.Converge(t.Context(), p, children)
 	requireCode(t, err, node.CodeTestnetFailed, node.ExitCheck)
 	require.ErrorContains(t, err, "n2 ended (signal: killed)")
 }
@@ -169,7 +169,7 @@ func TestInterruptedUpLeavesNothing(t *testing.T) {
 	began := make(chan struct{})
 	go func() { // interrupt once a node is running
 		defer close(began)
-		l, _ := o.layout()
+		l, _ := o.Layout()
 		for tick := time.NewTicker(time.Millisecond); ; <-tick.C {
 			if ps, err := l.processes(); err != nil || len(ps) > 0 {
 				break
@@ -205,18 +205,18 @@ func TestDownCleansUpAfterUpWasKilled(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "0") // they never agree
 	o := fake(t, "node")
 	t.Setenv("P2PNODE_TESTNET_DIR", o.Dir)
-	l, err := o.layout()
+	l, err := o.Layout()
 	require.NoError(t, err)
 	cmd := helperCommand(t, "up", "2")
 	require.NoError(t, cmd.Start())
-	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for len(mustProcesses(t, l)) < 2 {
 		require.NoError(t, ctx.Err())
 	}
 	require.NoError(t, cmd.Process.Kill())
 	require.Error(t, cmd.Wait())
-	require.NoError(t, os.Truncate(filepath.Join(l.home("n2"), pidFile), 0)) // as if it was killed before it could write this
+	require.NoError(t, os.Truncate(filepath.Join(l.Home("n2"), pidFile), 0)) // as if it was killed before it could write this
 
 	_, err = Up(t.Context(), o, 2)
 	requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
@@ -233,7 +233,7 @@ func requireEmptyDir(t *testing.T, dir string) {
 	require.Empty(t, files)
 }
 
-func mustProcesses(t *testing.T, l layout) []process {
+func mustProcesses(t *testing.T, l Layout) []Process {
 	t.Helper()
 	ps, err := l.processes()
 	require.NoError(t, err)
@@ -243,7 +243,7 @@ func mustProcesses(t *testing.T, l layout) []process {
 func TestForeignProcessInAPIDFileIsLeftAlone(t *testing.T) {
 	t.Setenv("FAKE_MEMBERS", "1")
 	o := fake(t, "node")
-	l, err := o.layout()
+	l, err := o.Layout()
 	require.NoError(t, err)
 	_, err = Up(t.Context(), o, 1)
 	require.NoError(t, err)
@@ -252,7 +252,7 @@ func TestForeignProcessInAPIDFileIsLeftAlone(t *testing.T) {
 
 	foreign := startHelper(t, "wait")
 	reusePID := func() {
-		require.NoError(t, writeFile(filepath.Join(l.home("n1"), pidFile), fmt.Appendln(nil, foreign.pid)))
+		require.NoError(t, writeFile(filepath.Join(l.Home("n1"), pidFile), fmt.Appendln(nil, foreign.PID)))
 	}
 	reusePID()
 
@@ -267,7 +267,7 @@ func TestForeignProcessInAPIDFileIsLeftAlone(t *testing.T) {
 	stopped, _, err := Down(t.Context(), o)
 	require.NoError(t, err)
 	require.Equal(t, 1, stopped, "the node itself is found without its pid file")
-	require.True(t, foreign.alive())
+	require.True(t, foreign.Alive())
 }
 
 func TestTwoTestnetsSideBySide(t *testing.T) {

@@ -27,13 +27,13 @@ func checkVoters(voters, nodes int) error {
 }
 
 // configText returns a config.toml with the given settings and voters. It creates the voters' identities if they have none.
-func (l layout) configText(voters []planned, config string) (string, error) {
+func (l Layout) configText(voters []PlannedNode, config string) (string, error) {
 	if len(voters) == 0 {
 		return config, nil
 	}
 	var ids []string
 	for _, n := range voters {
-		file := filepath.Join(l.home(n.Name), node.DefaultConfig(node.ProfileLocal).Node.IdentityFile)
+		file := filepath.Join(l.Home(n.Name), node.DefaultConfig(node.ProfileLocal).Node.IdentityFile)
 		key, err := node.LoadIdentity(file)
 		if errors.Is(err, os.ErrNotExist) {
 			key, err = node.MakeIdentity(file)
@@ -50,14 +50,14 @@ func (l layout) configText(voters []planned, config string) (string, error) {
 	return "consensus.voters = [" + strings.Join(ids, ", ") + "]\n" + config, nil
 }
 
-// configure writes config to every node's config.toml, and lists the first nodes there as the voters.
-func (l layout) configure(p plan, voters int, config string) error {
+// Configure writes config to every node's config.toml, and lists the first nodes there as the voters.
+func (l Layout) Configure(p Plan, voters int, config string) error {
 	config, err := l.configText(p.Nodes[:voters], config)
 	if err != nil || config == "" {
 		return err
 	}
 	for _, n := range p.Nodes {
-		paths, err := node.HomePaths(l.home(n.Name))
+		paths, err := node.HomePaths(l.Home(n.Name))
 		if err != nil {
 			return err
 		}
@@ -69,9 +69,9 @@ func (l layout) configure(p plan, voters int, config string) error {
 }
 
 // founded reports whether every node knows a leader and all voters vote, or the testnet has no group.
-func (l layout) founded(ctx context.Context, p plan) bool {
-	return p.Voters == 0 || !slices.ContainsFunc(p.Nodes, func(n planned) bool {
-		client, err := api.NewClient("unix:" + l.socket(n.Name))
+func (l Layout) founded(ctx context.Context, p Plan) bool {
+	return p.Voters == 0 || !slices.ContainsFunc(p.Nodes, func(n PlannedNode) bool {
+		client, err := api.NewClient("unix:" + l.Socket(n.Name))
 		if err != nil {
 			return true
 		}

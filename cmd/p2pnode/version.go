@@ -9,7 +9,7 @@ import (
 )
 
 // release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
-var release = "0.9.0"
+var release = "0.10.0"
 
 // The versions of the protocol and the data format that this program uses.
 const (

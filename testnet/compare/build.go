@@ -35,8 +35,8 @@ func build(dir, p2pnode string) (binaries, error) {
 
 // The last release: its name as a contender, and its commit.
 const (
-	released       = "p2pnode-0.8"
-	releasedCommit = "c934b4c5"
+	released       = "p2pnode-0.9"
+	releasedCommit = "ac02a19c"
 )
 
 // buildReleasedCrowd builds the present ./crowd with the library of the last release, and returns its path.

@@ -120,19 +120,13 @@ func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int
 		return nil, err
 	}
 	cmd := exec.Command(binary, args...)
-	cmd.Env = append(cleanEnvironment(), admission(ctx, binary)) // the hosts of a lab have public addresses
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}        // Ctrl-C reaches only the runner, which then stops the nodes
+	cmd.Env = append(cleanEnvironment(), admission)       // the hosts of a lab have public addresses
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only the runner, which then stops the nodes
 	return cmd, nil
 }
 
-// admission returns the environment variable with which the nodes admit each other as a trusted network. Release 0.8 has no secret,
-// and trusts an open network.
-func admission(ctx context.Context, binary string) string {
-	if version, _ := exec.CommandContext(ctx, binary, "version").Output(); strings.Contains(string(version), "0.8.") {
-		return "P2PNODE_NETWORK_OPEN=true"
-	}
-	return "P2PNODE_NETWORK_SECRET=the nodes of one comparison"
-}
+// admission is the environment variable with which the nodes admit each other as a trusted network.
+const admission = "P2PNODE_NETWORK_SECRET=the nodes of one comparison"
 
 func tcpAddress(at netip.AddrPort) string { return fmt.Sprintf("/ip4/%s/tcp/%d", at.Addr(), at.Port()) }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // Releases names the released versions, oldest first.
-var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8"}
+var Releases = []string{"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9"}
 
 // Latest is the newest release.
 var Latest = Releases[len(Releases)-1]
@@ -32,6 +32,7 @@ var Commits = map[string]string{
 	"0.6": "2c1f8dee3e251fd2a5e65cd7022baa8efd612492",
 	"0.7": "10e4d7d5d73a0ab8ce93bc8eb5372edf72e8762d",
 	"0.8": "c934b4c5c2cce9044a64ffc2ef34dede2f94f3d1",
+	"0.9": "ac02a19c710a8536755496f99de2cbb922cd3d96",
 }
 
 const (

@@ -10,7 +10,7 @@ import (
 )
 
 func TestReleasedJournalKeepsItsSolvedBlock(t *testing.T) {
-	data, err := os.ReadFile("../../../../testnet/testdata/release/0.3/private/mining-main.db")
+	data, err := os.ReadFile("../../../../testnet/e2e/testdata/release/0.3/private/mining-main.db")
 	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "mining.db")
 	require.NoError(t, os.WriteFile(path, data, 0o600))
