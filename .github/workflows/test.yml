@@ -38,7 +38,7 @@ jobs:
 
   gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 60
     container:
       image: golang:1.27-bookworm
       # The network lab makes namespaces, Podman cannot keep its images on an overlay, and tests wait for orphans to be reaped.
