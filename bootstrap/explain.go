@@ -56,6 +56,8 @@ func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 	case errors.As(err, &mismatch):
 		return failure{resultIDMismatch, fmt.Sprintf("%s is %s, not %s (that node has a new identity, or two nodes share the port)",
 			hostPort(addr), mismatch.Actual, mismatch.Expected)}
+	case errors.Is(err, errNoRecords) && startsWith(addr, ma.P_DNSADDR): // the resolver skips a record that is no multiaddr
+		return failure{resultDNS, errNoRecords.Error() + "; a record must not end with the secret: see 'p2pnode id --addrs --plain'"}
 	case errors.Is(err, errNoRecords):
 		return failure{resultDNS, errNoRecords.Error()}
 	case errors.As(err, &lookup):

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// separator matches a comment, or what stands between the entries of a plain list or a JSON array.
-var separator = regexp.MustCompile(`#.*|[\n,"]`)
+// separator matches a comment, or what stands between the entries of a plain list, a JSON array or a list of Python.
+var separator = regexp.MustCompile(`#.*|[\n,"']`)
 
 // SplitList returns the entries of texts. Each text may have several, on lines, between commas or as a JSON array, and
 // comments from # to the end of a line. If there is no entry at all, it returns texts, for the parser to reject.

@@ -45,6 +45,9 @@ func (e *AddrError) Error() string { return e.Detail }
 // The AddrInfo has exactly one address, without the final /p2p/ part. Every error is an *AddrError.
 func Parse(s string) (peer.AddrInfo, error) {
 	s, _ = CutSecret(strings.TrimSpace(s))
+	if err := checkNoPassphrase(s); err != nil {
+		return peer.AddrInfo{}, err
+	}
 	parts, err := split(s)
 	if err != nil {
 		return peer.AddrInfo{}, err
@@ -83,6 +86,9 @@ func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) {
 // ExpandHost. The result then has an empty ID, and suits Config.Addrs and Identify.
 func ParseSeed(s string) (peer.AddrInfo, error) {
 	s, _ = CutSecret(strings.TrimSpace(s))
+	if err := checkNoPassphrase(s); err != nil {
+		return peer.AddrInfo{}, err
+	}
 	if addrs := ExpandHost(s); addrs != nil && !strings.HasSuffix(s, ":0") {
 		quic, err := ParseSeed(addrs[0])
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -15,6 +16,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -37,7 +39,7 @@ type specClient struct {
 	network, topic string
 	authorities    []string
 	member         peer.AddrInfo
-	salt           []byte
+	key, salt      []byte
 
 	copies  map[string]map[string]*specCopy // by topic and owner
 	parts   map[string]*specParts           // by topic and owner, concatenated
@@ -83,13 +85,15 @@ func newSpecClient(h host.Host, link string) (*specClient, error) {
 			c.member.Addrs = append(c.member.Addrs, multiaddr.Cast(value))
 		case 10:
 			c.topic = string(value)
+		case 12:
+			c.key = value
 		}
 	}
 	c.copies = map[string]map[string]*specCopy{c.topic: {}, "members": {}}
 	return c, nil
 }
 
-func (c *specClient) isFeed() bool { return len(c.authorities) > 0 }
+func (c *specClient) isPrivate() bool { return len(c.authorities) > 0 }
 
 // fetchAll runs the recipe until the member has nothing more to send.
 func (c *specClient) fetchAll(ctx context.Context) error {
@@ -102,14 +106,17 @@ func (c *specClient) fetchAll(ctx context.Context) error {
 }
 
 func (c *specClient) runRecipe(ctx context.Context) (more bool, err error) {
-	name, topics := "sync", []string{c.topic}
-	if c.isFeed() {
-		name, topics = "feed", []string{c.topic, "members"}
+	topics := []string{c.topic}
+	switch {
+	case c.isPrivate():
+		topics, err = append(topics, "members"), c.host.Connect(ctx, c.member)
+	case len(c.host.Network().ConnsToPeer(c.member.ID)) == 0:
+		err = connect(ctx, c.host, c.member, c.network, c.key)
 	}
-	if err := c.host.Connect(ctx, c.member); err != nil {
+	if err != nil {
 		return false, err
 	}
-	s, err := c.host.NewStream(ctx, c.member.ID, protocol.ID("/p2pnode/"+c.network+"/"+name+"/1.0.0"))
+	s, err := c.host.NewStream(ctx, c.member.ID, protocol.ID("/p2pnode/"+c.network+"/feed/1.0.0"))
 	if err != nil {
 		return false, err
 	}
@@ -147,15 +154,13 @@ func (c *specClient) greet(topics []string) error {
 	if err := c.send(&pb.SyncFrame{Hello: hello}); err != nil {
 		return err
 	}
-	if c.isFeed() {
-		var greeting struct{ Status string }
-		b, err := c.in.ReadMsg()
-		if err := cmp.Or(err, json.Unmarshal(b, &greeting)); err != nil {
-			return err
-		}
-		if greeting.Status != "reader" {
-			return fmt.Errorf("the greeting is %s", b)
-		}
+	var greeting struct{ Status string }
+	b, err := c.in.ReadMsg()
+	if err := cmp.Or(err, json.Unmarshal(b, &greeting)); err != nil {
+		return err
+	}
+	if greeting.Status != "reader" {
+		return fmt.Errorf("the greeting is %s", b)
 	}
 	f, err := c.receive()
 	if err == nil && len(f.GetHello().GetTopics()) != len(topics) {
@@ -307,7 +312,7 @@ func specLeaf(e *pb.Entry) []byte {
 
 // mayWrite applies the access list of a feed that has one authority.
 func (c *specClient) mayWrite(owner, key string) bool {
-	if !c.isFeed() {
+	if !c.isPrivate() {
 		return true
 	}
 	list := c.copies["members"][c.authorities[0]].entries
@@ -342,4 +347,18 @@ func (c *specClient) keys() map[string]string {
 		}
 	}
 	return values
+}
+
+func connect(ctx context.Context, h host.Host, member peer.AddrInfo, network string, key []byte) error {
+	proof := hmac.New(sha256.New, key)
+	fmt.Fprintf(proof, "p2pnode/proof/1\x00%s\x00%c%s%c%s", network, len(h.ID()), []byte(h.ID()), len(member.ID), []byte(member.ID))
+	h.Peerstore().AddAddrs(member.ID, member.Addrs, time.Hour)
+	stream, err := h.NewStream(ctx, member.ID, protocol.ID("/p2pnode/"+network+"/secret/1.0.0"))
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	_, sent := stream.Write(proof.Sum([]byte{1}))
+	_, refused := io.ReadAll(stream)
+	return errors.Join(sent, refused)
 }

@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -44,14 +45,16 @@ func TestExamplesOfTheSubscriberProtocolAreCorrect(t *testing.T) {
 }
 
 // The client runs on a stock host with a secp256k1 key, and is connected only to the second node.
-func TestSubscriberRecipeReadsAnOpenNetworkAndAFeed(t *testing.T) {
-	for name, start := range map[string]func(*testing.T) *simulation{"open": simulate, "feed": simulateFeed} {
+func TestSubscriberRecipeReadsAnOpenAnUnlistedAndAPrivateNetwork(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) *simulation{"open": simulate, "unlisted": simulateUnlisted, "feed": simulateFeed} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := start(t)
 				link := invite.Link{Network: "example", Topic: "main", Peers: []peer.AddrInfo{*host.InfoFromHost(n.hosts[1])}}
 				if name == "feed" {
 					link.Authorities = []peer.ID{n.hosts[0].ID()}
+				} else {
+					link.Key = new(exampleSecret.ForTopic("main"))
 				}
 				h, _ := n.host(crypto.Secp256k1)
 				c, err := newSpecClient(h, link.String())
@@ -80,6 +83,29 @@ func TestSubscriberRecipeReadsAnOpenNetworkAndAFeed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStockApplicationSubscribesWithTheLinesOfThePage(t *testing.T) {
+	snippets := goSnippet.FindAllStringSubmatch(read(t, subscriberProtocol), -1)
+	require.Len(t, snippets, 1)
+	requireSnippetsIn(t, read(t, "subscriber_client_test.go"), snippets)
+	synctest.Test(t, func(t *testing.T) {
+		n, out := simulateUnlisted(t), new(output)
+		h, ps := n.host(crypto.Secp256k1)
+		n.run(func(ctx context.Context) error { return readRumors(ctx, ps, "example", out) })
+		member, key, wrong := *host.InfoFromHost(n.hosts[1]), exampleSecret.ForTopic("main"), exampleSecret.ForTopic("other")
+		require.Error(t, connect(t.Context(), h, member, "example", wrong[:]))
+		for _, name := range []string{"first", "after-a-redial"} {
+			require.NoError(t, h.Network().ClosePeer(member.ID))
+			time.Sleep(time.Minute)
+			require.NoError(t, connect(t.Context(), h, member, "example", key[:]))
+			time.Sleep(3 * time.Second)
+			n.set(0, name, "1")
+			time.Sleep(time.Second)
+			got, _ := out.parse(t)
+			require.Contains(t, got, name)
+		}
+	})
 }
 
 // setMany writes count keys of 100 bytes on the first node.

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
@@ -163,12 +164,18 @@ type simulation struct {
 	want   map[string]string
 }
 
-func simulate(t *testing.T) *simulation {
+var exampleSecret = gate.Secret{1}
+
+func simulate(t *testing.T) *simulation { return simulateWith(t, true) }
+
+func simulateUnlisted(t *testing.T) *simulation { return simulateWith(t, false) }
+
+func simulateWith(t *testing.T, open bool) *simulation {
 	n := &simulation{t: t, want: map[string]string{}, net: quicnet.New(t, simnet.StaticLatency(5*time.Millisecond))}
 	for range 2 {
 		h, ps := n.host(crypto.Ed25519)
 		cfg := replica.DefaultConfig("example")
-		cfg.FirstSync, cfg.Open = 0, true
+		cfg.FirstSync, cfg.Open, cfg.Secret = 0, open, exampleSecret.Encode()
 		r, err := replica.New(h, ps, cfg)
 		require.NoError(t, err)
 		n.run(r.Run)

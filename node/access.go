@@ -15,6 +15,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/description"
@@ -110,6 +111,10 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	switch waiting, waits := n.admission.Waiting(); {
 	case waits:
 		return []feature.Problem{waiting}
+	case list.NeedsSecret && n.gate.HasSecret():
+		return []feature.Problem{feature.Fail(CodeNotAdmitted,
+			fmt.Sprintf("network %q has refused this node, which does not have its secret, but another", n.cfg.Network.Name),
+			"check network.secret and the bootstrap address against those of a member; "+gate.MoveHint)}
 	case list.NeedsSecret:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
 			fmt.Sprintf("network %q has refused this node, which does not have its secret", n.cfg.Network.Name),
@@ -141,7 +146,7 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 
 // accessOrReaderProblems is accessProblems, except that a refused reader is not told to ask for a grant.
 func (n *Node) accessOrReaderProblems(list replica.AccessList) []feature.Problem {
-	if c := n.replica.Contacts()[0]; list.Refused && c.Reader && !list.NeedsSecret {
+	if c := n.replica.Contacts()[0]; list.Refused && c.Reader && (n.gate.Linked() || !list.NeedsSecret) {
 		return []feature.Problem{feature.Fail(CodeNotAdmitted, c.String(), replication.ContactProblem(c).Hint)}
 	}
 	return n.accessProblems(list)
@@ -151,14 +156,16 @@ func (n *Node) accessOrReaderProblems(list replica.AccessList) []feature.Problem
 func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	list, err := n.replica.Access(ctx)
 	c := feature.Check{Name: "access", Status: CheckOK, Detail: "admitted as " + string(list.Role)}
-	if n.replica.IsReader() {
+	if n.gate.Linked() {
+		c.Detail = "a reader, not a member; its link reads the topic " + n.admission.TopicKey().Topic
+	} else if n.replica.IsReader() {
 		c.Detail = "a reader, not a member; published topics: " + strings.Join(n.gate.List().Published(), ", ")
 	}
 	for _, p := range n.accessOrReaderProblems(list) {
 		r.AddProblems(p)
 		c = p.Check(c.Name)
 	}
-	if n.gate.Private() || list.Refused {
+	if n.gate.Private() || n.gate.Linked() || list.Refused {
 		r.Add(c)
 	}
 	for _, topic := range n.unheldTopics(r.Members) {

@@ -183,11 +183,13 @@ type NetworkConfig struct {
 
 	// Secret admits this node to a network without authorities, and admits the nodes that have it too. Set it for a fleet that meets
 	// by mDNS or by a name that lists all nodes; a printed address carries the secret by itself. It is a passphrase of at least 16
-	// characters, an address from p2pnode id --addrs, or @FILE for a file that holds either. A node remembers its network's secret.
+	// characters, an address from p2pnode id --addrs, or @FILE for a file that holds either. Any peer can guess a passphrase offline,
+	// so make a random one. In a configuration file, FILE is relative to that file. A node remembers its network's secret, and then
+	// ignores any other until p2pnode access leave.
 	Secret string `toml:"secret" help:"passphrase that the nodes of a network without authorities share, or @FILE"`
 
 	// Open lets anyone on the Internet join a network without authorities through this node, and so read, overwrite and delete
-	// all its keys. Without it, the node maps no port, and accepts only members and the peers that have the network's secret or a
+	// all its keys. Without it, the node maps no port, and accepts only the peers that have the network's secret or a
 	// grant. No member of an open network trusts the others, and this node has a lower default of State.MaxMemory. It has no effect
 	// in a private network.
 	Open bool `toml:"open" flag:"open" help:"let anyone on the Internet join, read and write a network without authorities"`
@@ -197,9 +199,9 @@ type NetworkConfig struct {
 	Invite string `toml:"invite" flag:"invite" help:"token with which to join a private network, or @FILE; also P2PNODE_INVITE"`
 
 	// Link is what p2pnode link prints, or @FILE for a file that holds it. It supplies the network's name and authorities, and adds
-	// its topic and addresses to Topics and Bootstrap; the topic replaces the default. The node becomes a reader of a published topic,
-	// or a member of a network without authorities. P2PNODE_LINK sets it too.
-	Link string `toml:"link" flag:"link" help:"link from 'p2pnode link', or @FILE: read a published topic, or join a network without authorities; also P2PNODE_LINK"`
+	// its topic and addresses to Topics and Bootstrap; the topic replaces the default. The node becomes a reader of that topic,
+	// unless it is a member of the network. P2PNODE_LINK sets it too.
+	Link string `toml:"link" flag:"link" help:"link from 'p2pnode link', or @FILE: read its topic; also P2PNODE_LINK"`
 
 	// Topics lists the state topics to join, each 1 to 32 characters of [a-z0-9-]. The first is used when a request names no topic.
 	// Every node also joins the topic members. A node keeps the whole state of each topic in memory.

@@ -14,11 +14,13 @@ import (
 const openMemory = 16
 
 // Effective returns the configuration with which New runs a node. It replaces each HOST[:PORT] among the addresses to
-// listen on and to announce with multiaddrs, and applies Network.Link. It also adjusts State.MaxMemory, as its documentation
+// listen on and to announce with multiaddrs, applies Network.Link, and reads the file of Network.Secret. It also
+// adjusts State.MaxMemory, as its documentation
 // says, if it has the value of DefaultConfig and is not listed in Explicit.
 func (c *Config) Effective() Config {
 	e := c.withMultiaddrs()
 	e.applyLink()
+	e.Network.readSecretFile()
 	if c.State.MaxMemory != DefaultConfig(c.Profile).State.MaxMemory || slices.Contains(c.Explicit, "state.max_memory") {
 		return e
 	}

@@ -49,6 +49,7 @@ func (n *Node) makeFeatures() {
 		{Run: n.runHandlers, Metrics: n.handlerMetrics},
 		{Run: func(ctx context.Context) error { n.queries.Run(ctx); return nil }, Metrics: n.queryMetrics},
 		{Run: n.networkFilter.Run, Report: n.refused.Report, Metrics: n.refused.Metrics},
+		{Report: n.reportSecret},
 		{Report: n.reportRefusedPeer},
 		{Metrics: n.pubsub.Metrics},
 		n.nameserver.Feature(),

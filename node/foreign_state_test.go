@@ -9,9 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
@@ -80,7 +82,7 @@ func TestEachWayOfJoiningKeepsOnlyTheStoreOfItsNetwork(t *testing.T) {
 		{"feed member", dirAfter(t, "3", func(c *NetworkConfig) { c.Invite = feed.newInvite(t) })},
 		{"feed reader", dirAfter(t, "3", func(c *NetworkConfig) { c.Link = feed.link(t) })},
 		{"lone node", lone.cfg.DataDir},
-		{"foreign open member", dirAfter(t, "3", func(c *NetworkConfig) { c.Link = otherOpen.link(t) })},
+		{"foreign open member", dirAfter(t, "3", func(c *NetworkConfig) { c.Bootstrap = []string{otherOpen.address()} })},
 		{"foreign member", dirAfter(t, "3", func(c *NetworkConfig) { c.Invite = otherFeed.newInvite(t) })},
 		{"foreign reader", dirAfter(t, "3", func(c *NetworkConfig) { c.Link = otherFeed.link(t) })},
 	}
@@ -136,7 +138,7 @@ func TestEachWayOfJoiningKeepsOnlyTheStoreOfItsNetwork(t *testing.T) {
 			[...]string{kept, refused, kept, kept, aside, refused, refused, aside}},
 		{"another name", byNode(func(c *NetworkConfig) { c.Name = "renamed" }),
 			[...]string{kept, aside, refused, refused, aside, aside, refused, refused}},
-		{"bootstrap", byNode(func(c *NetworkConfig) { c.Bootstrap = []string{open.address()} }),
+		{"plain address", byNode(func(c *NetworkConfig) { c.Bootstrap = []string{open.address()} }),
 			[...]string{kept, kept, kept, kept, kept, kept, kept, kept}},
 		{"subscription to an open network", bySubscriber(open.link(t)),
 			[...]string{kept, kept, refused, refused, refused, refused, refused, refused}},
@@ -190,10 +192,12 @@ func TestReplicaRefusesTheStoreOfAnotherName(t *testing.T) {
 	require.ErrorIs(t, err, replica.ErrForeignStore)
 }
 
-func TestWritesMadeBeforeALinkHasWorkedSurviveARestart(t *testing.T) {
+func TestWritesMadeBeforeALinkWithTheSecretHasWorkedSurviveARestart(t *testing.T) {
 	t.Parallel()
 	publisher, cfg := start(t, localConfig(t, "publisher")), localConfig(t, "joiner")
-	cfg.Network.Link = publisher.link(t)
+	cfg.Network.Link = invite.Link{
+		Network: publisher.Info().Network, Topic: "main", Peers: []peer.AddrInfo{publisher.addrInfo()}, Secrets: publisher.gate.Secrets(),
+	}.String()
 	require.NoError(t, publisher.stop())
 	joiner := start(t, cfg)
 	joiner.set(t, "tea", "3")
@@ -242,7 +246,6 @@ func TestReloadTakesOnlyALinkToTheSameNetwork(t *testing.T) {
 	requireCode(t, n.Reload(deadline(t), cfg), CodeBadConfig, ExitUsage)
 	require.NotContains(t, n.bootstrap.Addrs(), stranger.address())
 
-	first.awaitStatus(t, n.Info().ID, "alive")
 	link, err := first.Link(deadline(t), "")
 	require.NoError(t, err)
 	link.Peers[0].Addrs = link.Peers[0].Addrs[:1]

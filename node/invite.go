@@ -4,9 +4,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
@@ -28,7 +31,7 @@ func (c *Config) IsPrivate() bool {
 
 // RemembersNetwork reports whether the data directory belongs to a network, because a node has run in it.
 func (c *Config) RemembersNetwork() bool {
-	return !c.inMemory() && slices.ContainsFunc([]string{admission.File, admission.NameFile, join.PeersFile}, func(name string) bool {
+	return !c.inMemory() && slices.ContainsFunc([]string{admission.File, admission.NameFile, join.PeersFile, secretFile}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(c.DataDir, name))
 		return err == nil
 	})
@@ -41,6 +44,17 @@ func (c *Config) NetworkFiles() (record string, data []string) {
 		data = append(data, filepath.Join(c.DataDir, name))
 	}
 	return filepath.Join(c.DataDir, admission.File), append(data, c.IdentityPath())
+}
+
+// ForgetSecret makes the stopped node of this configuration forget its secret and its link, and keeps its keys. The caller must hold
+// LockDir.
+func (c *Config) ForgetSecret() error {
+	path := filepath.Join(c.DataDir, storeFile)
+	st, _, err := store.Open(path, time.Now())
+	if err != nil {
+		return storeError(path, err)
+	}
+	return errors.Join(gate.Forget(filepath.Join(c.DataDir, secretFile), st), admission.ForgetLink(st), st.Close())
 }
 
 // network resolves the network of the node self. st is its store, or nil.
@@ -61,6 +75,7 @@ func (n *Node) resolveNetwork(key crypto.PrivKey) error {
 	if err := n.chooseState(key, self); err != nil {
 		return err
 	}
+	n.applyStoredLink()
 	c.Name, c.Authorities, n.info.Network = a.Name, a.Authorities, a.Name
 	if a.NodeName != "" {
 		if configured := n.cfg.Node.Name; configured != "" && configured != a.NodeName {

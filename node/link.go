@@ -48,8 +48,8 @@ func (n *Node) Publish(ctx context.Context, topic string) (Published, error) {
 }
 
 // Link returns the link with which any peer can subscribe to a published topic, or to any topic of a network without
-// authorities; it then has the network's secret, if its members require that. ""
-// selects the first topic. The link has the addresses of up to three members that hold the topic, long-standing ones
+// authorities; it then has a key that reads only that topic.
+// "" selects the first topic. The link has the addresses of up to three members that hold the topic, long-standing ones
 // first.
 // Errors: an *Error with CodeNotAllowed if the topic is not published, or with CodeNotFound if no live member holds it.
 func (n *Node) Link(ctx context.Context, topic string) (invite.Link, error) {

@@ -72,6 +72,29 @@ func TestReadersUseARelayThatLacksTheTopic(t *testing.T) {
 	require.True(t, relay.gate.IsReader(reader.Info().ID))
 }
 
+func TestReadersByAKeyUseARelayThatLacksTheTopic(t *testing.T) {
+	t.Parallel()
+	relay := start(t, relaying(t))
+	cfg := relayed(t, "member")
+	cfg.Network.Bootstrap, cfg.Network.Topics = []string{relay.address()}, []string{"prices"}
+	cfg.Network.StaticRelays, cfg.Network.HolePunching = []string{relay.address()}, false
+	member := start(t, cfg)
+	member.set(t, "tea", "3")
+	var link invite.Link
+	require.Eventually(t, func() bool {
+		link, _ = relay.Link(t.Context(), "prices")
+		return len(link.Peers) > 0
+	}, time.Minute, 20*time.Millisecond)
+	topic, err := subscriber.Open(deadline(t), link.String(), subscriber.Config{})
+	require.NoError(t, err)
+	defer topic.Close()
+	require.Equal(t, "3", valueIn(t, topic.Reader, "tea"))
+
+	cfg = relayed(t, "reader")
+	cfg.Network.Link = link.String()
+	start(t, cfg).awaitValue(t, "tea", "3")
+}
+
 func TestRelayAppliesTheLimitsOfReaders(t *testing.T) {
 	t.Parallel()
 	relay, _, link := startRelayedFeed(t, func(cfg *Config) { cfg.Network.MaxReaders = 1 })

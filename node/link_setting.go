@@ -3,6 +3,7 @@
 package node
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -43,8 +44,21 @@ func (c *Config) applyLink() {
 	if len(n.Authorities) == 0 {
 		n.Authorities = convert(link.Authorities, peer.ID.String)
 	}
+	n.Topics, n.Bootstrap = withMissing(n.Topics, link.Topic), withMissing(n.Bootstrap, linkSeeds(link)...)
+}
+
+func linkSeeds(link *invite.Link) []string {
 	seeds, _ := bootstrap.Dialable(addrs.WithIDs(link.Peers))
-	n.Topics, n.Bootstrap = withMissing(n.Topics, link.Topic), withMissing(n.Bootstrap, seeds...)
+	return seeds
+}
+
+// applyStoredLink lets a reader that is started without its link go on reading, unless it is now told to join.
+func (n *Node) applyStoredLink() {
+	c := &n.cfg.Network
+	if stored := n.admission.ReaderLink(); stored != "" && c.Link == "" && !c.givesSecret() {
+		c.Link, n.followsStoredLink = stored, true
+		n.cfg.applyLink()
+	}
 }
 
 // avoidMDNS turns mDNS off, unless it was asked for. It would join the network of a link with a local one of the same name.
@@ -60,7 +74,13 @@ func (n *Node) checkReloadedLink(c *NetworkConfig) error {
 	if link == nil || c.Link == n.cfg.Network.Link {
 		return nil
 	}
-	return n.admission.CheckLink(*link, n.info.ID)
+	if !n.gate.Linked() {
+		return n.admission.CheckLink(*link, n.info.ID)
+	}
+	if !reflect.DeepEqual(link.TopicKey(), n.admission.TopicKey()) {
+		return NewError(CodeBadConfig, nil, "network.link now has another topic or key", "restart the node to follow the new link")
+	}
+	return nil
 }
 
 // withMissing returns a copy of list, followed by those of more that it lacks.

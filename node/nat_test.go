@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
@@ -32,7 +33,8 @@ func relayed(t *testing.T, name string, bootstrap ...string) Config {
 
 // through returns the address of n via relay.
 func (n *running) through(relay string) string {
-	return fmt.Sprintf("%s/p2p-circuit/p2p/%s", relay, n.Info().ID)
+	plain, _ := bootstrap.CutSecret(relay)
+	return n.WithSecret(fmt.Sprintf("%s/p2p-circuit/p2p/%s", plain, n.Info().ID))
 }
 
 // awaitRelay waits until n has a reservation at relay. It checks the connection's tag, because no relayed address is
@@ -93,7 +95,9 @@ func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
 
 func TestMemberRelayRefusesReservationsOfNonMembers(t *testing.T) {
 	t.Parallel()
-	relay, err := peer.AddrInfoFromString(start(t, relaying(t)).address())
+	cfg := relaying(t)
+	cfg.Network.Open = true // otherwise the gate refuses the stream
+	relay, err := peer.AddrInfoFromString(start(t, cfg).address())
 	require.NoError(t, err)
 	stranger, _ := strangersRelay(t)
 	_, err = client.Reserve(t.Context(), stranger, *relay)
@@ -108,7 +112,7 @@ func TestNodeUsesNonMemberRelayIfMembersRefuseAReservation(t *testing.T) {
 		a := net.start(relayed(t, "a", member.address()))
 		a.awaitPeer(t, member.Info().ID, func(p Peer) bool { return len(p.Mesh) > 0 })
 		stranger, _ := net.strangersRelay()
-		require.NoError(t, a.host.Connect(t.Context(), *host.InfoFromHost(stranger)))
+		require.NoError(t, a.bare.Connect(t.Context(), *host.InfoFromHost(stranger)))
 		awaitRelay(t, a, stranger.ID())
 	})
 }
@@ -119,7 +123,7 @@ func TestStateConvergesThroughLimitedNonMemberRelay(t *testing.T) {
 		stranger, relay := net.strangersRelay()
 		a := net.start(relayed(t, "a", relay))
 		awaitRelay(t, a, stranger.ID())
-		b := net.start(relayed(t, "b", a.WithSecret(a.through(relay))))
+		b := net.start(relayed(t, "b", a.through(relay)))
 		b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed })
 		require.Equal(t, network.Limited, b.host.Network().Connectedness(a.Info().ID))
 		require.Eventually(t, func() bool { // they monitor each other

@@ -125,6 +125,7 @@ const (
 // the target peer with its addresses, or nil. If the node is running, the error is an *Error with the code data-dir-locked,
 // because peers would mistake the temporary host for the node.
 func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.AddrInfo) (c Netcheck, err error) {
+	cfg.Network.readSecretFile()
 	if err := cfg.Validate(); err != nil {
 		return Netcheck{}, err
 	}
@@ -175,12 +176,9 @@ func (n *Node) startGateAlone(ctx context.Context) (stop func(), err error) {
 	if n.gate.Private() {
 		return func() {}, nil
 	}
-	secret, err := n.cfg.Network.secret()
-	if err != nil {
-		return nil, err
-	}
 	// The host holds no state, and gives no peer the secret, so it need not refuse any.
-	err = n.gate.Attach(gate.Attachment{Host: n.bare, Network: n.cfg.Network.Name, OwnsHost: true, Open: true, Secret: secret, Log: n.log})
+	c := &n.cfg.Network
+	err = n.gate.Attach(gate.Attachment{Host: n.bare, Network: c.Name, OwnsHost: true, Open: true, Secret: c.Secret, Log: n.log})
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -35,23 +36,23 @@ type Pong struct {
 // Connect connects to a peer, ignoring any dial backoff. If info has no addresses, it uses those that the peer publishes as
 // a member and those in the peerstore. The error is an *Error with CodePeerUnreachable and one line per address.
 //
-// In a network without authorities, this node admits the peer, as it does a bootstrap peer. Use Dial for a diagnostic.
+// A node without a secret joins the peer, as it does a bootstrap peer. Use Dial for a diagnostic.
 func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
 	n.gate.Name(info.ID)
 	return n.connectToMember(ctx, info)
 }
 
-// ConnectAt is Connect for the peer that PeerAt has found at addr, which may have a secret. If addr has no peer ID, it admits the
-// peer only while this node has not joined a network.
+// ConnectAt is Connect for the peer that PeerAt has found at addr, which may have a secret. That of another network than this node
+// belongs to is an error.
 func (n *Node) ConnectAt(ctx context.Context, addr string, found peer.AddrInfo) error {
-	if _, err := bootstrap.Admit(n.host, []string{addr}); err != nil {
+	if _, err := n.admit([]string{addr}); err != nil {
 		return err
 	}
 	n.gate.Introduce(found.ID)
 	return n.connectToMember(ctx, found)
 }
 
-// Dial is Connect without admitting the peer. Either side closes the connection after a few seconds, unless both are members.
+// Dial is Connect without joining the peer. Either side closes the connection after a few seconds, unless both are members.
 func (n *Node) Dial(ctx context.Context, info peer.AddrInfo) error { return n.dial(ctx, n.bare, info) }
 
 // connectToMember fails unless the peer turns out to be admitted.
@@ -75,8 +76,12 @@ func (n *Node) dial(ctx context.Context, h host.Host, info peer.AddrInfo) error 
 		return nil
 	}
 	if errors.Is(err, replica.ErrNotAdmitted) && !n.gate.Private() {
-		return NewError(CodePeerUnreachable, err, info.ID.String()+" answers, but is not a member of this node's network",
-			"to join its network, use an address that 'p2pnode id --addrs' prints there")
+		hint := "to join its network, use an address that 'p2pnode id --addrs' prints there, or run there: p2pnode access grant " +
+			n.info.ID.String()
+		if n.gate.HasSecret() {
+			hint = "to add it, give it an address from 'p2pnode id --addrs'; " + gate.MoveHint
+		}
+		return NewError(CodePeerUnreachable, err, info.ID.String()+" answers, but is not a member of this node's network: they share no secret", hint)
 	}
 	e := NewError(CodePeerUnreachable, err, info.ID.String()+" can't be reached", "")
 	if failed := (*bootstrap.DialError)(nil); errors.As(err, &failed) {

@@ -3,6 +3,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,6 +24,9 @@ import (
 func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = n.callerError(public(err)) }()
 	cfg = deep.Copy(cfg)
+	if n.followsStoredLink {
+		cfg.Network.Link = cmp.Or(cfg.Network.Link, n.cfg.Network.Link)
+	}
 	cfg.applyLink()
 	if err := n.checkReloadedLink(&cfg.Network); err != nil {
 		return err
@@ -42,10 +46,9 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	}
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
-	n.addLinkSecrets(&cfg.Network)
 	var dialer *bootstrap.Dialer
 	if !slices.Equal(next.Network.Bootstrap, n.bootstrap.Addrs()) {
-		if dialer, err = n.newDialer(next.Network.Bootstrap); err != nil {
+		if dialer, err = n.newDialer(&cfg.Network); err != nil {
 			return err
 		}
 	}

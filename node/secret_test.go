@@ -19,7 +19,6 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
 )
 
 // seeded returns the settings of a node that joins through the given addresses.
@@ -262,9 +261,9 @@ func TestNodeThatEveryPeerRefusesFailsItsHealthAfterAnEarlierSync(t *testing.T) 
 		requireTogether(t, server, member)
 		require.NoError(t, server.stop())
 		replacement := net.start("11.0.0.2", net.config())
-		require.NoError(t, member.Connect(t.Context(), replacement.addrInfo()))
+		require.ErrorIs(t, member.Connect(t.Context(), replacement.addrInfo()), replica.ErrNotAdmitted)
 		synctest.Sleep(20 * time.Second)
-		member.requireProblem(t, CodeNotAdmitted, "access grant")
+		member.requireProblem(t, CodeNotAdmitted, "network.secret", "access leave")
 	})
 }
 
@@ -278,37 +277,6 @@ func TestJoinWithAPlainAddressNamesTheFix(t *testing.T) {
 			require.ErrorContains(t, err, "secret")
 		}
 		require.NoError(t, guest.Join(t.Context(), server.Addrs()...))
-	})
-}
-
-func TestLinkHasTheSecretAndOneWithoutItNamesTheFix(t *testing.T) {
-	t.Parallel()
-	onInternet(t, func(t *testing.T, net internet) {
-		server := net.start("11.0.0.1", net.config())
-		server.set(t, "tea", "3")
-		link, err := server.Link(t.Context(), "")
-		require.NoError(t, err)
-		open := func(ip string) (*subscriber.Subscription, error) {
-			h, ps := net.application(ip)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			return subscriber.Open(ctx, link.String(), subscriber.Config{Host: h, PubSub: ps})
-		}
-		topic, err := open("12.0.0.1")
-		require.NoError(t, err)
-		defer topic.Close()
-		value, err := topic.Get(t.Context(), "tea", "")
-		require.NoError(t, err)
-		require.Equal(t, "3", string(value.Value))
-
-		cfg := net.config()
-		cfg.Network.Link = link.String()
-		net.start("14.0.0.1", cfg).awaitValue(t, "tea", "3")
-
-		link.Secrets = nil
-		_, err = open("13.0.0.1")
-		require.ErrorIs(t, err, replica.ErrNotAdmitted)
-		require.ErrorContains(t, err, "access grant")
 	})
 }
 
@@ -328,8 +296,10 @@ func TestReplicaOnAnApplicationsHostHasTheRuleOfANode(t *testing.T) {
 		listener, ps := net.application("12.0.0.1")
 		received := listen(t, ps)
 		require.NoError(t, listener.Connect(t.Context(), address))
-		stranger, strangers := net.embed("13.0.0.1", replica.DefaultConfig("main"))
-		require.NoError(t, stranger.Host().Connect(t.Context(), address))
+		cfg := replica.DefaultConfig("main")
+		cfg.Peers = []peer.AddrInfo{address}
+		stranger, strangers := net.embed("13.0.0.1", cfg)
+		require.ErrorIs(t, stranger.Host().Connect(t.Context(), address), replica.ErrNotAdmitted)
 		writeForAWhile(t, topic)
 		writeForAWhile(t, server.topic(t))
 		require.Empty(t, received)
@@ -384,6 +354,9 @@ func TestBadSecretIsRefusedWithoutBeingQuoted(t *testing.T) {
 	for want, configure := range map[string]func(*NetworkConfig){
 		"at least 16 characters": func(c *NetworkConfig) { c.Secret = "AAECAwQF" },
 		"cannot read the file":   func(c *NetworkConfig) { c.Secret = "@" + filepath.Join(t.TempDir(), "missing") },
+		"begins with @":          func(c *NetworkConfig) { c.Secret = "@AAECAwQF is the passphrase" },
+		"@FILE":                  func(c *NetworkConfig) { c.Secret = "secret_test.go" },
+		"no part of an address":  func(c *NetworkConfig) { c.Bootstrap = []string{"example.org:4747/AAECAwQF-is-a-passphrase"} },
 		"mistyped":               func(c *NetworkConfig) { c.Bootstrap = []string{"example.org:4747/" + mistyped} },
 		"not an IPv4 address":    func(c *NetworkConfig) { c.Bootstrap = []string{"/ip4/1.2.3/tcp/1/" + mistyped} },
 	} {

@@ -44,7 +44,7 @@ func TestRelayAtAPrivateAddressIsUsedUnlessItIsHidden(t *testing.T) {
 	cfg := relayed(t, "a", relay.address())
 	cfg.Network.NoAnnounce = nil
 	a := start(t, cfg)
-	printed := a.WithSecret(a.through(relay.address()))
+	printed := a.through(relay.address())
 	require.Eventually(t, func() bool { return slices.Contains(a.Addrs(), printed) }, time.Minute, 20*time.Millisecond)
 	start(t, relayed(t, "b", relay.address())).awaitCheck(t, "relay", CheckWarn, "network.no_announce")
 }

@@ -61,9 +61,10 @@ func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
 // list.
 //
 // Join gives up on a seed that is unreachable, and waits at most a minute. The seeds in NetworkConfig.Bootstrap are instead retried
-// indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError. If none can be joined, it wraps an *Error for each.
+// indefinitely. If the seeds have the secret of another network than this node belongs to, the error has CodeBadConfig.
+// If a seed is malformed, the error wraps a *bootstrap.AddrError. If none can be joined, it wraps an *Error for each.
 func (n *Node) Join(ctx context.Context, seeds ...string) error {
-	infos, err := bootstrap.Admit(n.host, seeds)
+	infos, err := n.admit(seeds)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,9 @@ import (
 
 // eachFollower runs test for each way to follow a topic without being a node of the network.
 func eachFollower(t *testing.T, test func(t *testing.T, access, kind string)) {
-	for _, c := range [][2]string{{openToAll, follower}, {byInvite, follower}, {asFeed, follower}, {asFeed, readingNode}} {
+	for _, c := range [][2]string{
+		{openToAll, follower}, {byKey, follower}, {byKey, readingNode}, {byInvite, follower}, {asFeed, follower}, {asFeed, readingNode},
+	} {
 		t.Run(c[0]+"/"+c[1], func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, c[0], c[1]) })
 		})

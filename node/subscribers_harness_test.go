@@ -25,6 +25,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/subscriber"
@@ -34,8 +35,8 @@ import (
 )
 
 const (
-	openToAll, byInvite, asFeed  = "open", "private", "feed"
-	readingNode, follower, plain = "node", "follower", "plain gossipsub"
+	openToAll, byKey, byInvite, asFeed = "open", "unlisted", "private", "feed"
+	readingNode, follower, plain       = "node", "follower", "plain gossipsub"
 )
 
 // simFeed is a network whose topic main has subscribers. They are given only the address of its last member.
@@ -83,10 +84,14 @@ func startSimFeedOn(t *testing.T, path *shrinkingPath, access string, size int, 
 	for i := range size {
 		cfg := localConfig(t, fmt.Sprint("member-", i))
 		cfg.Network.Listen, cfg.Network.Open = []string{quicAt(s.nextIP())}, access == openToAll
+		if access == byKey {
+			cfg.Network.Secret = gate.Secret{1}.Encode() // so that loopback admits no peer
+		}
+		isPrivate := access == byInvite || access == asFeed
 		switch {
 		case i == 0:
-			cfg.Network.Private = access != openToAll
-		case access == openToAll:
+			cfg.Network.Private = isPrivate
+		case !isPrivate:
 			cfg.Network.Bootstrap = []string{s.members[0].address()}
 		default:
 			cfg.Network.Invite = s.invite(InviteOptions{}).Encode()
@@ -167,14 +172,14 @@ func (s *simFeed) subscribe() {
 // nonMembers returns the subscribers that do not detect failures by themselves.
 func (s *simFeed) nonMembers() []*simSubscriber {
 	return slices.DeleteFunc(slices.Clone(s.subscribers), func(sub *simSubscriber) bool {
-		return sub.kind == readingNode && s.access != asFeed
+		return sub.kind == readingNode && s.access == byInvite
 	})
 }
 
-// contactWithoutEntry returns the contact of a follower whose first member is down. Only in a feed is the subscribing node no
-// member that could take its place.
+// contactWithoutEntry returns the contact of a follower whose first member is down. Only an invited node is a member that
+// could take its place.
 func (s *simFeed) contactWithoutEntry() replica.ContactState {
-	if len(s.members) == 1 && s.access == asFeed {
+	if len(s.members) == 1 && s.access != byInvite {
 		return replica.ContactCutOff
 	}
 	return replica.ContactCurrent
@@ -222,7 +227,7 @@ func (s *simFeed) requireCatchUp() {
 		switch {
 		case sub.kind == plain:
 			return true
-		case sub.kind == readingNode && (s.access != asFeed || isFirstSync):
+		case sub.kind == readingNode && (s.access == byInvite || isFirstSync):
 			return true
 		case s.access == byInvite && isFirstSync:
 			return true
@@ -383,7 +388,10 @@ func (sub *simSubscriber) listen(ctx context.Context, h host.Host, _ invite.Link
 	}
 	for attempt := 0; err == nil && ctx.Err() == nil; {
 		if len(h.Network().Peers()) == 0 {
-			_ = bootstrap.Dial(ctx, h, sub.link.Peers[attempt%len(sub.link.Peers)]) // the next round tries another
+			member := sub.link.Peers[attempt%len(sub.link.Peers)] // the next round tries another
+			if bootstrap.Dial(ctx, h, member) == nil && sub.access == byKey {
+				_, _ = proveKey(ctx, h, member, sub.link.Network, *sub.link.Key) // a failure closes the connection
+			}
 			attempt++
 		}
 		next, cancel := context.WithTimeout(ctx, time.Second)

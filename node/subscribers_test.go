@@ -93,6 +93,12 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 			for _, sub := range s.subscribers {
 				sub.connectTwice()
 			}
+			time.Sleep(500 * time.Millisecond)
+			for _, sub := range s.nonMembers() { // it has dialled the others meanwhile, and could choose to stay with one of those
+				for _, m := range s.members[:len(s.members)-1] {
+					require.NoError(t, sub.host.Network().ClosePeer(m.Info().ID))
+				}
+			}
 			time.Sleep(5 * time.Second)
 			s.requireGossip()
 			var staying []network.Conn
@@ -143,7 +149,7 @@ var subscriberEvents = map[string]func(*testing.T, *simFeed){
 
 func TestSubscribersKeepReceivingAcrossNetworkEvents(t *testing.T) {
 	t.Parallel()
-	for _, access := range []string{openToAll, byInvite, asFeed} {
+	for _, access := range []string{openToAll, byKey, byInvite, asFeed} {
 		for _, size := range []int{1, 3} {
 			if size > 1 && testing.Short() {
 				continue

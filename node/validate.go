@@ -169,8 +169,7 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	seeds, _ := bootstrap.Dialable(c.Bootstrap)
 	for _, s := range seeds {
 		if _, err := bootstrap.ParseSeed(s); err != nil {
-			plain, _ := bootstrap.CutSecret(s)
-			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(plain), Want: err.Error(), Err: err})
+			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: quoteAddr(s, err), Want: err.Error(), Err: err})
 		}
 	}
 	for i, topic := range c.Topics {
@@ -182,6 +181,15 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	v.require(!c.UPnP || profile != ProfileLocal, "network.upnp", "true", "must be false in profile local: no traffic may leave the machine")
 	v.relay(c, profile)
 	v.require(c.LowPeers <= c.MaxPeers || c.MaxPeers < 1, "network.low_peers", strconv.Itoa(c.LowPeers), fmt.Sprintf("must not be above network.max_peers (%d)", c.MaxPeers))
+}
+
+// quoteAddr quotes an address for which the parser has returned err, without a secret or a passphrase at its end.
+func quoteAddr(addr string, err error) string {
+	if e, ok := errors.AsType[*bootstrap.AddrError](err); ok {
+		addr = e.Addr
+	}
+	plain, _ := bootstrap.CutSecret(addr)
+	return strconv.Quote(plain)
 }
 
 func (v *validator) announce(c *NetworkConfig) {

@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) idCommand() *cobra.Command {
-	var addrs bool
+	var addrs, withoutSecret bool
 	c := &cobra.Command{
 		Use:   "id",
 		Short: "Show the node's peer ID",
@@ -23,14 +23,18 @@ func (a *app) idCommand() *cobra.Command {
 
 With --addrs, show the addresses of a running node that other nodes can pass to --bootstrap. Unless the network is
 private, or the node is open or listens only on loopback, each ends with the network's secret. Anyone who has that can join, read
-and write, so pass it on as you would a password. 'p2pnode status' shows the plain multiaddrs.`,
+and write, so pass it on as you would a password. To let a peer only read, give it a link from 'p2pnode link'.
+
+An address with a secret is no multiaddr, and other programs refuse it. With --plain, show multiaddrs without the secret, for DNS
+records, monitoring and libp2p tools.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
+			addrs = addrs || withoutSecret
 			// If the user named an API, query it: that node's files may not be on this machine.
 			if addrs || a.namedAPI() != "" {
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 					get := node.Node
-					if addrs {
+					if addrs && !withoutSecret {
 						get = node.NodeWithSecret
 					}
 					info, err := get(ctx)
@@ -60,6 +64,7 @@ and write, so pass it on as you would a password. 'p2pnode status' shows the pla
 		},
 	}
 	c.Flags().BoolVar(&addrs, "addrs", false, "show the addresses that other nodes can bootstrap from")
+	c.Flags().BoolVar(&withoutSecret, "plain", false, "show the addresses as multiaddrs, without the network's secret")
 	return c
 }
 

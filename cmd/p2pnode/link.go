@@ -20,8 +20,8 @@ func (a *app) linkCommand() *cobra.Command {
 topic, the authorities and the addresses of up to three members. It works for as long as one of those members keeps its address, so
 give them fixed ports.
 
-The link of an unlisted network also holds its secret, with which anyone can join and write. To let a peer only read, make the
-network private, and publish the topic.
+A link only reads, and only its topic. In a network without authorities it holds a key for that, so anyone who has the link can
+read the whole topic, with its jobs.
 
 Pass it to 'p2pnode run --link', to subscriber.Open in Go, or to follow in JavaScript.
 
@@ -60,8 +60,8 @@ func (a *app) showLink(text string) {
 	a.printf("%s\n", plain(text))
 	if link, err := invite.ParseLink(text); err == nil { // otherwise a later release has made it
 		a.note("addresses in the link: %s", plain(strings.Join(invite.Token{Peers: link.Peers}.Endpoints(), ", ")))
-		if len(link.Secrets) > 0 {
-			a.note("the link holds the network's secret: anyone who has it can join, read and write")
+		if link.Key != nil {
+			a.note("anyone who has the link can read the topic %s, but nothing else, and cannot write", plain(link.Topic))
 		}
 	}
 }

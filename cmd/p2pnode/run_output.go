@@ -54,19 +54,20 @@ func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log 
 
 // roleByLink returns "reader" or "member" for a node that follows a link, and "" for any other.
 func roleByLink(ctx context.Context, n *node.Node, cfg *node.Config) string {
-	if cfg.Network.Link == "" {
-		return ""
-	}
 	list, _ := n.Replica().Access(ctx) // Run reports why the node has stopped
-	hasGrant := list.Role != "" && list.Role != gossipstate.RoleReader
-	if len(n.Info().Authorities) == 0 || hasGrant {
+	switch {
+	case list.Role == gossipstate.RoleReader && len(n.Info().Authorities) == 0: // also by the link of an earlier start
+		return "reader"
+	case cfg.Network.Link == "":
+		return ""
+	case len(n.Info().Authorities) == 0, list.Role != "" && list.Role != gossipstate.RoleReader:
 		return "member"
 	}
 	return "reader"
 }
 
 var roleTexts = map[string]string{
-	"reader": "reader: it gets the published topic, and gives the network nothing",
+	"reader": "reader: it gets the topic of its link, and gives the network nothing",
 	"member": "member: it shares its keys, name and addresses with the other members",
 }
 
@@ -117,23 +118,15 @@ func (a *app) showBanner(n *node.Node, cfg *node.Config, role string) {
 	a.printf("%s\n", readVersion())
 	line("node", "%s  %s", plain(info.Name), info.ID)
 	line("network", "%s (%s)", info.Network, mode)
-	line("admits", "%s", whoCanJoin(mode, []string{info.ID.String()}))
+	if role != "reader" {
+		line("admits", "%s", whoCanJoin(mode, []string{info.ID.String()}))
+	}
 	if role != "" {
 		line("role", "%s", roleTexts[role])
 	}
 	line("listening", "%s", strings.Join(listen, "  "))
-	if share := shareable(info.Addrs); share != nil {
-		addr := share.String() + "/p2p/" + info.ID.String()
-		if whole := n.WithSecret(addr); whole == addr || isTerminal(a.out) {
-			line("share this", "%s", whole)
-		} else {
-			line("share this", "an address from: %s", a.next("id", "--addrs"))
-		}
-	}
-	for _, transport := range []string{"ws", "webtransport", "webrtc-direct"} {
-		if share := shareableOver(transport, info.Addrs); share != nil {
-			line("browsers", "%s/p2p/%s", share, info.ID)
-		}
+	if role != "reader" {
+		a.showShareable(n, line)
 	}
 	made := ""
 	if info.NewKey {
@@ -146,6 +139,34 @@ func (a *app) showBanner(n *node.Node, cfg *node.Config, role string) {
 	}
 	if cfg.Consul.Listen != "" {
 		line("consul", "%s", cfg.Consul.Listen)
+	}
+}
+
+// showShareable prints the banner's lines that say what to give to another node, and to a web page.
+func (a *app) showShareable(n *node.Node, line func(name, format string, args ...any)) {
+	info := n.Info()
+	if share := shareable(info.Addrs); share != nil {
+		addr := share.String() + "/p2p/" + info.ID.String()
+		switch whole := n.WithSecret(addr); {
+		case len(info.Authorities) > 0:
+			line("address", "%s (a new node needs an invite or a grant)", addr)
+		case whole == addr, isTerminal(a.out):
+			line("share this", "%s", whole)
+		default:
+			line("share this", "an address from: %s", a.next("id", "--addrs"))
+		}
+	}
+	for _, transport := range []string{"ws", "webtransport", "webrtc-direct"} {
+		share := shareableOver(transport, info.Addrs)
+		if share == nil {
+			continue
+		}
+		addr := share.String() + "/p2p/" + info.ID.String()
+		if needsLink := n.WithSecret(addr) != addr || len(info.Authorities) > 0; needsLink {
+			line("browsers", "give a page the link from: %s", a.next("link"))
+			return
+		}
+		line("browsers", "%s", addr)
 	}
 }
 

@@ -13,19 +13,14 @@ func TestDecide(t *testing.T) {
 	}{
 		"a stranger":                    {Evidence{}, Refused, Refused},
 		"proves the secret":             {Evidence{Proved: true}, Member, Refused},
-		"is in the state":               {Evidence{Member: true}, Member, Refused},
-		"has a member's grant":          {Evidence{Granted: true}, Member, Refused},
-		"was named by its ID":           {Evidence{Named: true}, Member, Refused},
-		"answered a first dial":         {Evidence{Introduced: true}, Member, Refused},
 		"meets an open node":            {Evidence{Open: true}, Member, Refused},
-		"is on loopback":                {Evidence{Loopback: true}, Member, Refused},
 		"is on the access list":         {Evidence{Listed: true}, Refused, Member},
-		"reads a feed":                  {Evidence{Reads: true}, Refused, Reader},
+		"reads a feed, or by a link":    {Evidence{Reads: true}, Reader, Reader},
 		"presents an invite":            {Evidence{Invited: true}, Refused, Visitor},
 		"is a relay":                    {Evidence{Server: true}, Visitor, Visitor},
 		"is a relay with the secret":    {Evidence{Server: true, Proved: true}, Member, Visitor},
-		"is a reader that was granted":  {Evidence{Reads: true, Listed: true}, Refused, Member},
-		"is a reader that has an offer": {Evidence{Reads: true, Invited: true}, Refused, Reader},
+		"is a reader that was granted":  {Evidence{Reads: true, Listed: true}, Reader, Member},
+		"is a reader that has an offer": {Evidence{Reads: true, Invited: true}, Reader, Reader},
 	} {
 		require.Equal(t, c.unlisted, Decide(c.evidence), "without authorities, a peer that %s", name)
 		c.evidence.Private = true

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +31,10 @@ func TestSubscriberPageHasTheVectorsOfTheSecret(t *testing.T) {
 	require.NoError(t, err)
 	var request bytes.Buffer
 	require.NoError(t, writeList(&request, []proof{s.prove("test", from, to)}))
-	for _, vector := range []string{exampleSecret, hex.EncodeToString(s[:]), prover, verifier, hex.EncodeToString(request.Bytes())} {
+	key := s.ForTopic("prices")
+	for _, vector := range []string{
+		exampleSecret, hex.EncodeToString(s[:]), prover, verifier, hex.EncodeToString(request.Bytes()), hex.EncodeToString(key[:]),
+	} {
 		require.True(t, strings.Contains(string(page), vector), vector)
 	}
 }
@@ -46,7 +48,10 @@ func TestProofServesOnlyItsPeersAndNetwork(t *testing.T) {
 }
 
 func TestParseSecretReadsWhatPeopleCopy(t *testing.T) {
-	for _, text := range []string{exampleSecret, " " + exampleSecret + "\r\n", exampleAddress + "/" + exampleSecret, "host:4747/" + exampleSecret} {
+	for _, text := range []string{
+		exampleSecret, " " + exampleSecret + "\r\n", exampleAddress + "/" + exampleSecret, "host:4747/" + exampleSecret,
+		`"` + exampleSecret + `"`, strings.Repeat(exampleAddress+"/"+exampleSecret+"\n", 2),
+	} {
 		s, err := ParseSecret(text)
 		require.NoError(t, err)
 		require.Equal(t, exampleSecret, s.Encode())
@@ -65,6 +70,13 @@ func TestParseSecretNamesTheFaultWithoutTheText(t *testing.T) {
 		exampleSecret[:len(exampleSecret)-1]:        "mistyped or incomplete",
 		strings.Replace(exampleSecret, "E", "F", 1): "mistyped or incomplete",
 		exampleAddress:                              "an address without a secret",
+		"/run/secrets/p2pnode_secret":               "path",
+		`C:\p2pnode\passphrase.txt`:                 "path",
+		"${P2PNODE_PASSPHRASE}":                     "not expanded",
+		"$(cat /etc/p2pnode/secret)":                "not expanded",
+		"{{ vault_p2pnode_secret }}":                "not expanded",
+		`"correct horse battery staple"`:            "quotes",
+		"p2plink1_EgR0ZXN0IiYAJAgBEiA":              "a link",
 	} {
 		_, err := ParseSecret(text)
 		require.ErrorIs(t, err, ErrBadSecret)
@@ -83,31 +95,30 @@ func TestMembersWithDifferentSecretsEndUpSharingOneAndKeepTheirFirst(t *testing.
 		firsts := rapid.SliceOfNDistinct(rapid.Byte(), 2, 20, rapid.ID).Draw(t, "secrets")
 		rings := make([]keyring, len(firsts))
 		for i, b := range firsts {
-			rings[i].share(Secret{b})
+			rings[i].pool([]Secret{{b}})
 		}
 		for range rings { // as many rounds as a chain needs
 			for i := range len(rings) - 1 {
-				rings[i].share(rings[i+1].ofNetwork()...)
-				rings[i+1].share(rings[i].ofNetwork()...)
+				rings[i].pool(rings[i+1].toProve())
+				rings[i+1].pool(rings[i].toProve())
 			}
 		}
 		for i := range rings {
-			require.Equal(t, Secret{firsts[i]}, rings[i].all()[0])
-			require.Contains(t, rings[i].all(), Secret{slices.Min(firsts)})
-			require.LessOrEqual(t, len(rings[i].all()), maxShared)
+			require.Equal(t, Secret{firsts[i]}, rings[i].accepted()[0])
+			require.Contains(t, rings[i].accepted(), Secret{slices.Min(firsts)})
+			require.LessOrEqual(t, len(rings[i].accepted()), maxShared)
 		}
 	})
 }
 
 func TestDamagedSecretFileKeepsItsIntactLines(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "network.secret")
-	var saved, loaded keyring
-	saved.give(Secret{9})
-	saved.share(Secret{2}, Secret{1})
-	require.NoError(t, saved.save(file))
-	content, err := os.ReadFile(file)
+	saved := settlement{shared: []Secret{{2}, {1}}, sharedBy: []Secret{{3}}, protected: true, fresh: []Secret{{4}}}
+	loaded, damage := decodeSettlement(append([]byte("\xa5\xa5\n"), saved.encode()...))
+	require.Error(t, damage)
+	require.Equal(t, saved, loaded)
+}
+
+func TestFileMayHoldAPassphraseThatLooksLikeASlip(t *testing.T) {
+	_, err := ReadSecret("/x0Zr5+base64/may/begin/with/a/slash\n")
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(file, append([]byte("\xa5\xa5\n"), content...), 0o600))
-	require.ErrorIs(t, loaded.load(file), ErrBadSecret)
-	require.Equal(t, []Secret{{2}, {1}}, loaded.all(), "a secret that no member has confirmed is not stored")
 }

@@ -28,7 +28,10 @@ const (
 	// other non-members must not be able to lock it out.
 	subnetRate  = 1
 	subnetBurst = 16
-	maxOverRate = 64 // connections beyond that rate that may wait to present an invite or a proof
+	// Beyond that rate, maxOverRate connections may wait for listGrace to present an invite or a proof. Further ones have
+	// crowdGrace for a proof, which takes two round trips.
+	maxOverRate = 64
+	crowdGrace  = time.Second
 )
 
 // RefusedPeer is a peer that has tried to join, and that this node has not admitted.
@@ -37,6 +40,8 @@ type RefusedPeer struct {
 	Addr     string // the multiaddr of its latest connection
 	Last     time.Time
 	Attempts int
+	// OtherSecret means that it has the secret or a link of another network. A grant does not admit it.
+	OtherSecret bool
 }
 
 func newNonMemberLimiter() *rate.Limiter {
@@ -65,11 +70,17 @@ func (g *Gate) withinRate(ctx context.Context, c network.Conn) bool {
 		return true
 	}
 	defer g.overRate.Add(-1)
-	if g.overRate.Add(1) > maxOverRate {
-		return false
+	isCrowded := g.overRate.Add(1) > maxOverRate
+	if g.Private() {
+		return !isCrowded && len(g.List().Invites()) > 0 && g.awaitGrant(ctx, c, listGrace)
 	}
-	mayJoin := !g.Private() || len(g.List().Invites()) > 0
-	return mayJoin && g.awaitGrant(ctx, c, listGrace)
+	grace := listGrace
+	if isCrowded {
+		grace = crowdGrace
+	}
+	hasEvidence := func() bool { return g.Admits(c.RemotePeer()) || g.mayBeReader(c.RemotePeer()) }
+	g.waitRunning(ctx, grace, func() bool { return hasEvidence() || c.IsClosed() })
+	return hasEvidence()
 }
 
 // Invited keeps the connection of a non-member that has presented an invite open for up to 10 s from its start, so that an authority
@@ -97,20 +108,24 @@ func (g *Gate) triesToJoin(c network.Conn) bool {
 
 // noteRefused records and logs that the peer on c was not admitted, if it has tried to join. Each connection counts once.
 func (g *Gate) noteRefused(c network.Conn) {
-	if !g.knowsMembers() || !g.triesToJoin(c) {
+	if !g.knowsMembers() || !g.triesToJoin(c) || g.Linked() {
 		return
+	}
+	if _, isRelay := g.relaySecrets.Load(c.RemotePeer()); isRelay {
+		return // it takes this node for a member of its own network
 	}
 	var repeated bool
 	if g.updateConn(c, func(v *connState) { repeated, v.refused = v.refused, true }); repeated {
 		return
 	}
-	if a := g.attached.Load(); g.isSought(c.RemotePeer()) { // this node wanted to join, so its own secret may be the wrong one
+	if a := g.attached.Load(); !g.Private() && g.isSought(c.RemotePeer()) { // this node's own secret may be the wrong one
 		g.spawn(func(ctx context.Context) { a.Replica.SecretsDiffer(ctx, c.RemotePeer()) })
 	}
 	g.attached.Load().logLimited("refused a peer that is not a member", "peer", c.RemotePeer(), "hint", g.advice(c))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := RefusedPeer{ID: c.RemotePeer(), Addr: c.RemoteMultiaddr().String(), Last: time.Now(), Attempts: 1}
+	p.OtherSecret = g.peers[p.ID].hasOtherSecret
 	if i := slices.IndexFunc(g.refused, func(old RefusedPeer) bool { return old.ID == p.ID }); i >= 0 {
 		p.Attempts += g.refused[i].Attempts
 		g.refused = slices.Delete(g.refused, i, i+1)
@@ -118,10 +133,16 @@ func (g *Gate) noteRefused(c network.Conn) {
 	g.refused = slices.Insert(g.refused[:min(len(g.refused), maxRefusedPeers-1)], 0, p)
 }
 
+// OtherSecretHint is the advice for a RefusedPeer with OtherSecret.
+const OtherSecretHint = "it has another secret; if it is yours, check its network.secret, " +
+	"or run 'p2pnode access leave' there and give it an address from 'p2pnode id --addrs'"
+
 // advice tells the operator how to admit the peer on c.
 func (g *Gate) advice(c network.Conn) string {
 	grant := "p2pnode access grant " + c.RemotePeer().String()
 	switch {
+	case g.record(c.RemotePeer()).hasOtherSecret:
+		return OtherSecretHint
 	case !g.Private():
 		return "to admit it, give it an address from 'p2pnode id --addrs', or run: " + grant
 	case g.isUnguarded(c):

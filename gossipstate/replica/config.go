@@ -88,7 +88,7 @@ type Config struct {
 	ExpectsPeers func(empty bool) bool
 	// Peers are nodes that a Follower or a reader dials until one of them, or a member that it has learnt, is current. It uses
 	// one at first. An entry without ID stands for whichever peer answers: see bootstrap.ParseSeeds. A member does not
-	// dial them. Any replica admits those that have an ID.
+	// dial them. A replica that has no secret takes that of one with an ID, if that peer has granted it or is open.
 	Peers []peer.AddrInfo
 	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
@@ -104,8 +104,9 @@ type Config struct {
 	Gate *Gate
 	// Secret admits this host to a network without authorities, and admits the peers that know it. It is an address that a member
 	// has printed, the result of Replica.Secret, or a passphrase of at least 16 characters that all hosts share. Without it, the host
-	// needs a grant to join, and starts a network with a secret of its own. A host remembers its network's secret in a file beside
-	// the Store. Hosts that listen only on loopback need no secret for each other.
+	// needs Peers and a grant to join, and starts a network with a secret of its own. A host remembers its network's secret in the
+	// Store and in a file beside it, and then ignores any other. Hosts that listen only on loopback, and have no Secret, need none
+	// for each other.
 	Secret string
 	// Open lets anyone who can reach this host join a network without authorities, and so read, overwrite and delete all its keys.
 	// Default false.

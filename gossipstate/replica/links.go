@@ -143,6 +143,7 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 // connected creates the link to a peer that supports the sync protocol and schedules a sync. A peer that has stopped supporting the
 // protocol is no longer used.
 func (t *loop) connected(p peer.ID) {
+	t.r.gate.ExchangeAsGuest(p, false) // also with a relay, which this node may not know as a member
 	if !t.isOfNetwork(p) {
 		return
 	}
@@ -157,7 +158,6 @@ func (t *loop) connected(p peer.ID) {
 		t.dropGuess(p)
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
-	t.r.gate.ExchangeAsGuest(p, false)
 	if t.view.MayRead() && t.r.speaks(p, t.r.feedProtocol()) {
 		t.r.readFeedsSoon()
 	}

@@ -39,10 +39,10 @@ func (s *Server) explainReadOnly(e *Error) {
 	if e.Code != node.CodeNotAllowed && e.Code != node.CodeNotAClient {
 		return
 	}
-	if self := s.node.Info().ID; s.node.Replica().ReadOnly(self) {
+	switch self := s.node.Info().ID; {
+	case s.node.Replica().IsReader():
+		e.Hint = "this node is a reader: use a member instead"
+	case s.node.Replica().ReadOnly(self):
 		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
-		if s.node.Replica().IsReader() {
-			e.Hint = "this node is a reader: use a member instead"
-		}
 	}
 }

@@ -83,7 +83,7 @@ func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 		p.Detail = fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write",
 			info.Network)
 		p.Hint = "p2pnode status shows why" // it may have reached no peer that could refuse it
-		if list, err := s.node.Replica().Access(ctx); err == nil && list.Refused {
+		if list, err := s.node.Replica().Access(ctx); err == nil && list.Refused && !list.NeedsSecret {
 			p.Hint = fmt.Sprintf("ask an authority to run p2pnode access grant %s", info.ID)
 		}
 	default:

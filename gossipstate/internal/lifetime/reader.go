@@ -25,6 +25,24 @@ func (e *Engine) Discard(name string, owner wire.ID, now time.Time) {
 	e.topics[name].drop(owner, Synced, discardAll)
 }
 
+// Mirror makes a reader follow a member with time limits, which leaves no marks. theirs are all the member's copies.
+func (e *Engine) Mirror(name string, theirs []wire.Item, now time.Time) {
+	e.now = now
+	t, held := e.topics[name], map[wire.ID]bool{e.cfg.Self: true}
+	for _, item := range theirs {
+		held[item.Owner] = true
+	}
+	for _, item := range t.state.Items() {
+		if !held[item.Owner] {
+			t.drop(item.Owner, Silent, discardAll)
+		}
+	}
+	t.syncedWithoutReport()
+}
+
+// readsByLink reports whether this is a reader that knows no members, and so cannot tell when all have reported.
+func (e *Engine) readsByLink() bool { return e.reader && e.access == nil }
+
 // knownMembers returns the owners on members or, for a reader, the other members on the access list.
 func (e *Engine) knownMembers() (ids []wire.ID) {
 	if !e.reader || e.access == nil {

@@ -207,7 +207,8 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	theirs := t.viewOf(r)
 	theirs.peer = peer
 	t.inheritGaps(r)
-	if !r.unadopted {
+	awaitsPeer := e.readsByLink() && len(r.gaps) > 0
+	if !r.unadopted && !awaitsPeer {
 		delete(t.reviews.ahead, peer)
 		put(&t.reviews.reported, peer, now)
 		t.closeGaps(theirs.witnesses)

@@ -46,7 +46,16 @@ func (m *Machine) readTopics(topics []string, next int) {
 		return
 	}
 	readRest := func() { m.readTopics(topics, next+1) }
-	m.fetchListed(topics[next], func() { m.review(readRest) })
+	m.fetchListed(topics[next], func() {
+		if !m.sync.TimeLimits {
+			m.review(readRest)
+			return
+		}
+		m.decide(func() {
+			m.sync.FollowTimeLimits(m.topic, m.Items.Items)
+			readRest()
+		})
+	})
 }
 
 // fetchListed asks for the member's copies of a topic, and fetches them.

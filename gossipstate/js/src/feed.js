@@ -10,6 +10,7 @@ import { text, validName } from './wire.js'
  * @property {import('@multiformats/multiaddr').Multiaddr[]} peers Addresses of other members.
  * @property {string[]} topics With 'refused': the published ones.
  * @property {string} limit With 'full': the limit that is reached, or ''.
+ * @property {boolean} timeLimits Whether the node forgets silent owners, and sends no reports.
  */
 
 /** The topic in the signatures of the authorities' public lists. */
@@ -39,7 +40,7 @@ export class NotServedError extends Error {
  * @returns {Greeting}
  */
 export function decodeGreeting(bytes) {
-  const { status, peers = [], topics = [], limit = '' } = JSON.parse(text(bytes)) ?? {}
+  const { status, peers = [], topics = [], limit = '', time_limits: timeLimits = false } = JSON.parse(text(bytes)) ?? {}
   wellFormed(typeof status === 'string' && Array.isArray(peers) && Array.isArray(topics), 'expected a greeting')
   const parse = (/** @type {unknown} */ address) => {
     try {
@@ -49,7 +50,7 @@ export function decodeGreeting(bytes) {
     }
   }
   return {
-    status, limit, peers: peers.slice(0, MAX_PEERS).flatMap(parse),
+    status, limit, timeLimits, peers: peers.slice(0, MAX_PEERS).flatMap(parse),
     topics: topics.slice(0, MAX_TOPICS).filter(validName),
   }
 }

@@ -46,28 +46,79 @@ export function proof(secret, network, prover, verifier) {
 }
 
 /**
- * Proves the secrets on every present and future connection until signal aborts. That includes the connection to a relay, which
- * libp2p opens by itself. A node's other streams wait for the proof, so the caller need not.
+ * @typedef {object} Credentials
+ * @property {Uint8Array[]} secrets
+ * @property {{ key: Uint8Array, topic: string }} [link]
+ * @property {boolean} [asks] Whether a client without either asks each node for the secret, as a granted one may.
+ */
+
+/**
+ * Proves the credentials on every present and future connection until signal aborts. That includes the connection to a relay, which
+ * libp2p opens by itself. It returns a function that waits for the proof on a connection.
  *
  * @param {Libp2p} libp2p
  * @param {string} network
- * @param {Uint8Array[]} secrets
+ * @param {Credentials} credentials
+ * @param {AbortSignal} signal
+ * @returns {(connection: Connection) => Promise<void>}
+ */
+export function proveAccess(libp2p, network, { secrets, link, asks }, signal) {
+  const prove = async (/** @type {Connection} */ connection) => {
+    const proofsOf = (/** @type {Uint8Array[]} */ keys) => keys.map((key) => proof(key, network, libp2p.peerId, connection.remotePeer))
+    const request = (/** @type {Uint8Array[]} */ items) => exchange(connection, network, items, signal)
+    if (link) {
+      await request([...proofsOf([link.key]), topicItem(link.topic)])
+    } else if (secrets.length > 0) {
+      await request(proofsOf(secrets.slice(0, MAX_SECRETS)))
+    } else if (asks) {
+      const told = await request([])
+      if (told.length > 0) await request(proofsOf(told))
+    }
+  }
+  /** @type {WeakMap<Connection, Promise<void>>} */
+  const proofs = new WeakMap()
+  const proveOnce = (/** @type {Connection} */ connection) => {
+    const proved = proofs.get(connection) ?? prove(connection)
+    proofs.set(connection, proved)
+    return proved
+  }
+  libp2p.addEventListener('connection:open', (event) => void proveOnce(event.detail), { signal })
+  for (const connection of libp2p.getConnections()) void proveOnce(connection)
+  return proveOnce
+}
+
+/**
+ * Returns the item of a request that names a topic, for a relay that does not hold it.
+ *
+ * @param {string} topic
+ */
+function topicItem(topic) {
+  const item = new Uint8Array(sha256.outputLen)
+  item.set(utf8ToBytes(topic))
+  return item
+}
+
+/**
+ * Runs one secret stream. The answer is empty if the peer is not a node, or refuses the client, which the sync then reports.
+ *
+ * @param {Connection} connection
+ * @param {string} network
+ * @param {Uint8Array[]} items
  * @param {AbortSignal} signal
  */
-export function proveSecrets(libp2p, network, secrets, signal) {
-  if (secrets.length === 0) return
-  const prove = async (/** @type {Connection} */ connection) => {
-    const options = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT)]), runOnLimitedConnection: true }
-    const proofs = secrets.slice(0, MAX_SECRETS).map((secret) => proof(secret, network, libp2p.peerId, connection.remotePeer))
-    let stream
-    try {
-      stream = await connection.newStream(`/p2pnode/${network}/secret/1.0.0`, options)
-      const bytes = byteStream(stream)
-      await bytes.write(concatBytes(Uint8Array.of(proofs.length), ...proofs), options)
-      await bytes.read({ bytes: 1, signal: options.signal })
-    } catch { /* the peer is not a node, or refuses the client, which the sync then reports */ }
-    stream?.abort(new Error('the proof has ended'))
-  }
-  libp2p.addEventListener('connection:open', (event) => void prove(event.detail), { signal })
-  for (const connection of libp2p.getConnections()) void prove(connection)
+async function exchange(connection, network, items, signal) {
+  const options = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT)]), runOnLimitedConnection: true }
+  const answer = []
+  let stream
+  try {
+    stream = await connection.newStream(`/p2pnode/${network}/secret/1.0.0`, options)
+    const bytes = byteStream(stream)
+    await bytes.write(concatBytes(Uint8Array.of(items.length), ...items), options)
+    const count = (await bytes.read({ bytes: 1, signal: options.signal })).get(0)
+    while (answer.length < Math.min(count, MAX_SECRETS)) {
+      answer.push((await bytes.read({ bytes: SECRET_LENGTH, signal: options.signal })).subarray())
+    }
+  } catch { /* see above */ }
+  stream?.abort(new Error('the proof has ended'))
+  return answer
 }

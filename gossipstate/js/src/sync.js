@@ -191,6 +191,7 @@ export async function sync(connection, network, topics, results, { signal, onPro
       const greeting = decodeGreeting(await session.read())
       onGreeting(greeting)
       if (greeting.status !== 'reader') throw new NotServedError(greeting)
+      if (greeting.timeLimits) reviewed = undefined
     }
     const { hello } = await session.receive()
     wellFormed(hello, 'expected a hello')

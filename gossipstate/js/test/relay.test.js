@@ -42,7 +42,6 @@ for (const kind of ['private', 'unlisted']) {
     await eventually(() => assert.equal(state.get('tea').text(), '4'))
     if (isPrivate) return
 
-    // Loopback admits a client to the relay, but not to the member behind it.
     const [, secret] = (await cli('member', 'id', '--addrs')).match(/\/(p2psec1_\S+)/)
     const plain = parseLink(link).peers.find((address) => address.includes('/ws/'))
     const client = () => startLibp2p(defer, { transports: [webSockets(), circuitRelayTransport()] })

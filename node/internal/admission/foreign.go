@@ -12,6 +12,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
@@ -24,8 +25,9 @@ const linkRecordName = "link"
 
 // linkRecord is what a store remembers of the latest link that it was used with.
 type linkRecord struct {
-	Members []peer.ID `json:"members"` // those in the link, which the store need not know yet, or any more
-	Origin  bool      `json:"origin"`  // the node has entered its network by a link
+	Members []peer.ID `json:"members"`         // those in the link, which the store need not know yet, or any more
+	Origin  bool      `json:"origin"`          // the node has entered its network by a link
+	Reads   string    `json:"reads,omitempty"` // the link itself, if the node reads by its key
 }
 
 // storeFacts is what a store shows about its use.
@@ -144,6 +146,9 @@ func (n *Network) newlyNamed() (authorities, members []peer.ID) {
 	case n.link == nil:
 		return nil, nil
 	}
+	if stored, err := invite.ParseLink(n.facts.link.Reads); err == nil && reflect.DeepEqual(stored.Key, n.link.Key) {
+		return nil, nil // the key proves that it is the same network
+	}
 	members = membersOf(n.link.Peers)
 	if len(n.link.Authorities) == 0 && len(n.stored.Authorities) == 0 && overlap(members, n.facts.link.Members) {
 		return nil, nil
@@ -168,6 +173,35 @@ func (n *Network) EnteredByLink() bool {
 	return n.facts.link.Origin || (n.link != nil && !n.facts.isMember())
 }
 
+// ReaderLink returns the link by whose key the node reads a network without authorities, now or since an earlier start. It is "" for
+// a member, and for any other node.
+func (n *Network) ReaderLink() string {
+	switch {
+	case n.facts.isMember(), len(n.Authorities) > 0:
+		return ""
+	case n.link == nil:
+		return n.facts.link.Reads
+	case n.link.Key == nil:
+		return ""
+	}
+	return n.link.String()
+}
+
+// TopicKey returns the topic and key of ReaderLink, or nil.
+func (n *Network) TopicKey() *gate.Link {
+	link, _ := invite.ParseLink(n.ReaderLink()) // an empty link has no key
+	return link.TopicKey()
+}
+
+// WasMember reports whether the store knew other members at the start.
+func (n *Network) WasMember() bool { return n.facts.isMember() }
+
+// Knows reports whether p is one of them.
+func (n *Network) Knows(p peer.ID) bool { return slices.Contains(n.facts.others, p) }
+
+// ForgetLink removes the link that a store remembers.
+func ForgetLink(st *store.Store) error { return st.SetLocal(linkRecordName, nil) }
+
 // Founds reports whether the node self starts a private network.
 func (n *Network) Founds(self peer.ID) bool {
 	return len(n.stored.Authorities) == 0 && slices.Contains(n.Authorities, self.String())
@@ -179,6 +213,7 @@ func (n *Network) saveLink() error {
 	if n.link != nil {
 		record = linkRecord{Members: membersOf(n.link.Peers), Origin: n.EnteredByLink()}
 	}
+	record.Reads = n.ReaderLink()
 	if n.store == nil || n.facts.hasLinkRecord && reflect.DeepEqual(record, n.facts.link) {
 		return nil
 	}

@@ -40,7 +40,8 @@ func (r Readers) newManager(c *Refusals) (network.ResourceManager, error) {
 		holepunch.Protocol,                         // rumors need a connection that no relay limits
 		proto.ProtoIDv2Hop,                         // the gate lets it reach only members
 		own + "/join/1.0.0", own + "/access/1.0.0", // for a peer that is becoming a member
-		own + "/sync/1.0.0", // the gate refuses it, with the error code by which a client learns that it has no grant
+		own + "/secret/1.0.0", // each connection proves the key of its link
+		own + "/sync/1.0.0",   // the gate refuses it, with the error code by which a client learns that it has no grant
 	}
 	limits := rcmgr.PartialLimitConfig{
 		PeerDefault:     rcmgr.ResourceLimits{Streams: streamsPerPeer},

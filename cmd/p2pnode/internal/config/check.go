@@ -5,6 +5,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -40,9 +41,15 @@ func (d document) lineAt(offset int) (number int, before, after []byte) {
 	return bytes.Count(before, []byte("\n")) + 1, before[bytes.LastIndexByte(before, '\n')+1:], after
 }
 
+// secretLine matches a line that may have a passphrase, also under a misspelt key. Its group is the text before the value.
+var secretLine = regexp.MustCompile(`(?i)^(.*?(?:se[ckr]{2}|pass)\w*["']?\s*[=:]?)`)
+
 // excerpt returns the line at offset, cut around that place if it is long. With a note, it underlines length bytes from there.
 func (d document) excerpt(offset, length int, note string) string {
 	number, before, after := d.lineAt(offset)
+	if key := secretLine.FindSubmatch(slices.Concat(before, after)); key != nil {
+		return fmt.Sprintf("%d| %s (hidden)", number, display.PlainLines(input.Clip(string(key[1]), maxExcerpt)))
+	}
 	start := string(before)
 	if cut := len(start) - maxExcerpt/2; cut > 0 && len(before)+len(after) > maxExcerpt {
 		start = "…" + strings.ToValidUTF8(start[cut:], "")
@@ -180,8 +187,15 @@ func (d document) syntaxError(err error) error {
 		hint = `replace the typographic quotes with "`
 	case strings.ContainsFunc(source, func(r rune) bool { return r > unicode.MaxASCII && unicode.In(r, unicode.Zs, unicode.Cf) }):
 		hint = "the line has a no-break space or an invisible character, as text copied from a web page can: type it again"
-	case m != nil && !strings.Contains(message, "already"):
+	case m == nil, strings.Contains(message, "already"):
+	case secretLine.MatchString(source):
+		hint = "put the value in quotes"
+	default:
 		hint = fmt.Sprintf("put the value in quotes: %s = %q", input.Clip(m[1], maxExcerpt), input.Clip(m[2], maxExcerpt))
+	}
+	if secretLine.MatchString(source) && !strings.Contains(message, "already") {
+		// The message and the cause quote a part of the value.
+		message, err, hint = "the value is not a valid TOML string", nil, cmp.Or(hint, "put it in single quotes, or into a file that @FILE names")
 	}
 	return node.NewError(node.CodeBadConfig, err, fmt.Sprintf("%s:%d: %s\n%s", d.file, line, message, d.excerpt(offset, length, "here")), hint)
 }

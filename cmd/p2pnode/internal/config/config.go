@@ -199,6 +199,9 @@ func Load(from Sources) (_ node.Config, _ Layers, err error) {
 			cfg.Explicit = append(cfg.Explicit, s.Key)
 		}
 	}
+	if file, isFile := strings.CutPrefix(cfg.Network.Secret, "@"); isFile && l.isFromFile(secretKey) && !filepath.IsAbs(file) {
+		cfg.Network.Secret = "@" + filepath.Join(filepath.Dir(l.name), file)
+	}
 	cfg = cfg.Effective()
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket

@@ -101,7 +101,7 @@ func (s *Server) session(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, map[string]any{"write": s.cfg.Write, "testnet": s.cfg.Testnet != nil, "node": s.nodeName(name)})
 }
 
-// topicLink returns what `p2pnode link` prints, except for a secret. It gives up early, because
+// topicLink returns what `p2pnode link` prints. It gives up early, because
 // a late answer would replace the clipboard unexpectedly.
 func topicLink(ctx context.Context, c *api.Client, q url.Values) (api.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -110,7 +110,7 @@ func topicLink(ctx context.Context, c *api.Client, q url.Values) (api.Link, erro
 	if err != nil {
 		return api.Link{}, err
 	}
-	return link.WithoutSecret(), nil
+	return link, nil
 }
 
 // nodeName returns the testnet node that a request means by name, or "" outside a testnet.

@@ -21,6 +21,8 @@ type Greeting struct {
 	Peers  []string `json:"peers,omitempty"`  // multiaddrs of other members, with /p2p/
 	Topics []string `json:"topics,omitempty"` // with StatusRefused: the published ones
 	Limit  string   `json:"limit,omitempty"`  // with StatusFull: the Name of a readers.Limit; without one, the member lacks the topic
+
+	TimeLimits bool `json:"time_limits,omitempty"` // the member forgets silent owners, and sends no reports
 }
 
 // The values of Greeting.Status. The stream continues only after StatusReader.
