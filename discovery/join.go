@@ -35,7 +35,8 @@ func Join(h host.Host, network string, seeds ...string) (*Overlay, error) {
 // A seed is the HOST:PORT or multiaddr of a node or of another host that has called Join: see bootstrap.ParseSeed. If the host is that of
 // replica.Replica.Host, a seed may also be an address that a member has printed, with its secret. The first host of a
 // network needs none, and a host skips its own address. Join does not wait for a connection, and unreachable seeds are retried
-// indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError.
+// indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError; if the host belongs to a network with another secret,
+// a *bootstrap.SecretError.
 func (d *Discovery) Join(seeds ...string) (*Overlay, error) {
 	addrs, err := bootstrap.Admit(d.host, seeds)
 	if err != nil {

@@ -114,8 +114,8 @@ func (a *app) accessGrantCommand() *cobra.Command {
 		Use:   "grant PEER...",
 		Short: "Grant peers membership, authority or write access",
 		Long: `Allow a peer to join the network. A peer that has never been a member must be given by its full peer ID, which 'p2pnode id'
-prints on that peer. In a private network, run this on an authority. In any other, run it on any member: it admits a peer that
-lacks the network's secret, and takes no other flag than --dry-run.
+prints on that peer. In a private network, run this on an authority. In any other, run it on any member: it tells the network's secret
+to a new node that has only a plain address, and takes no other flag than --dry-run.
 
 With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
 must already be a member. PEER adopts the values that other members wrote there, unless --drop-keys is given. If it

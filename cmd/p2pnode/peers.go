@@ -49,7 +49,9 @@ func (a *app) peersConnectCommand() *cobra.Command {
 		Use:   "connect ADDR",
 		Short: "Connect to a peer",
 		Long: `Connect to a peer now, ignoring any dial backoff. ADDR is HOST[:PORT], a multiaddr, or the name or ID of a member,
-in which case all of its known addresses are tried. If the connection fails, the error gives the reason for each address.`,
+in which case all of its known addresses are tried. If the connection fails, the error gives the reason for each address.
+
+A node that has no network yet joins that of the peer. The command never merges two networks.`,
 		Args: exactArgs("ADDR"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.talk(c.Context(), connectTimeout, func(ctx context.Context, node *api.Client) error {
