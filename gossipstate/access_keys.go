@@ -3,10 +3,14 @@ package gossipstate
 // This file holds the entries of the access list that say what becomes of keys whose writer loses a right.
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
@@ -14,6 +18,7 @@ const (
 	revokedPrefix = AccessPrefix + "revoked/" // followed by an owner that is not trusted
 	droppedPrefix = AccessPrefix + "dropped/" // followed by an owner whose unadopted keys are given up
 	compactKey    = AccessPrefix + "compact"  // former members count as retired unless they are listed as revoked
+	seenKey       = AccessPrefix + "seen"     // the members of the network before it was private; see NoteLastSeen
 
 	keepValues, dropValues = "keep", "drop"
 
@@ -91,6 +96,38 @@ func (a *Access) KeepOpenKeys() Mutation { return a.put(compactKey, []byte(wasOp
 func (a *Access) WasOpen() bool {
 	r := a.entries[compactKey]
 	return r.Live() && string(r.Entry.Value) == wasOpen
+}
+
+// seenRow is a row of the value of seenKey.
+type seenRow struct {
+	Owner [8]byte // the first bytes of its ID
+	At    int64   // unix ms
+}
+
+// NoteLastSeen records when each member was last heard before the network became private, by that member's clock. A member that
+// is invited later keeps the writes of non-members that had reached it by then. Commit it with KeepOpenKeys.
+func (a *Access) NoteLastSeen(seen map[ID]time.Time) Mutation {
+	var rows []seenRow
+	for id, at := range seen {
+		rows = append(rows, seenRow{[8]byte(id[:]), max(0, at.UnixMilli())})
+	}
+	slices.SortFunc(rows, func(x, y seenRow) int { return cmp.Or(cmp.Compare(y.At, x.At), bytes.Compare(x.Owner[:], y.Owner[:])) })
+	value, _ := binary.Append(nil, binary.BigEndian, rows[:min(len(rows), wire.MaxValue/binary.Size(seenRow{}))]) // of a fixed size
+	return a.put(seenKey, value)
+}
+
+// LastSeen returns the time that NoteLastSeen has recorded for owner, or the zero time.
+func (a *Access) LastSeen(owner ID) time.Time {
+	r := a.entries[seenKey]
+	if !r.Live() {
+		return time.Time{}
+	}
+	rows := make([]seenRow, len(r.Entry.Value)/binary.Size(seenRow{}))
+	_, _ = binary.Decode(r.Entry.Value, binary.BigEndian, rows) // the value is long enough
+	if i := slices.IndexFunc(rows, func(row seenRow) bool { return row.Owner == [8]byte(owner[:]) }); i >= 0 {
+		return time.UnixMilli(rows[i].At)
+	}
+	return time.Time{}
 }
 
 // dropLive removes those of keys that have a value.

@@ -59,9 +59,13 @@ func (c *Config) ForgetSecret() error {
 
 // network resolves the network of the node self. st is its store, or nil.
 func (c *Config) network(self peer.ID, st *store.Store) (admission.Network, error) {
+	var byChange peer.ID
+	if st != nil {
+		byChange = gate.StoredAuthority(filepath.Join(c.DataDir, secretFile), st)
+	}
 	return admission.Resolve(admission.Settings{
 		Dir: c.DataDir, Name: c.Network.Name, Authorities: c.Network.Authorities, Private: c.Network.Private, Invite: c.Network.Invite,
-		NameGiven: slices.Contains(c.Explicit, "network.name"), Link: c.Network.link(), Store: st,
+		NameGiven: slices.Contains(c.Explicit, "network.name"), Link: c.Network.link(), Store: st, ByChange: byChange,
 	}, self)
 }
 

@@ -23,6 +23,7 @@ func (n *Node) makeQueries() (err error) {
 		KeepPeers: maxPeers, Logger: n.log,
 		Builtin: map[string]query.Responder{
 			removal.Query:     n.removal.Answer,
+			visitorsQuery:     n.answerVisitors,
 			ringQuery:         n.answerRing,
 			coordinates.Query: n.coordinates.Answer,
 		},

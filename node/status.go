@@ -42,7 +42,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.OpenMembers = access.OpenMembers
+	s.OpenMembers, s.WasOpen = access.OpenMembers, access.WasOpen
 	room, err := n.replica.Room(ctx)
 	if err != nil {
 		return Status{}, err

@@ -56,10 +56,12 @@ type Status struct {
 	Members   MemberCount
 	// OpenMembers are the running members through which anyone can join.
 	OpenMembers []peer.ID
-	Trust       []Trust       // the authorities that live members are configured with, most common first; nil in a non-private network
-	State       []TopicStatus // one per topic, starting with the topic members
-	Memory      Memory
-	Work        WorkStatus
+	// WasOpen means that an open member has given the present secret to anyone who asked.
+	WasOpen bool
+	Trust   []Trust       // the authorities that live members are configured with, most common first; nil in a non-private network
+	State   []TopicStatus // one per topic, starting with the topic members
+	Memory  Memory
+	Work    WorkStatus
 	// ClockOffset is how far this node's wall clock is ahead of the median of its neighbours' clocks, or nil if none is
 	// known.
 	ClockOffset *time.Duration

@@ -17,7 +17,8 @@ import (
 func (a *app) accessCommand() *cobra.Command {
 	return parent("access", "Show and change who can join",
 		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
-		a.accessPublishCommand(), a.accessUnpublishCommand(), a.accessLogCommand(), a.accessLeaveCommand())
+		a.accessPublishCommand(), a.accessUnpublishCommand(), a.accessLogCommand(), a.accessLeaveCommand(),
+		a.accessNewSecretCommand(), a.accessMakePrivateCommand())
 }
 
 func (a *app) accessLsCommand() *cobra.Command {

@@ -210,6 +210,9 @@ func whoCanJoin(mode node.Mode, open []string) string {
 	case node.ModePrivate:
 		return "only the members on the access list"
 	case node.ModeOpen:
+		if len(open) == 0 {
+			return "anyone who got the secret while a member was open; 'p2pnode access new-secret' ends that"
+		}
 		var names []string
 		for _, id := range open[:min(len(open), maxNamed)] {
 			names = append(names, shortID(id))

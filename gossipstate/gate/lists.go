@@ -28,8 +28,13 @@ func AccessProtocol(network string) protocol.ID {
 	return protocol.ID(namePrefix + network + "/access/1.0.0")
 }
 
-// Authorities returns the configured authorities. The caller must not modify the result.
-func (g *Gate) Authorities() []gossipstate.ID { return g.roots }
+// Authorities returns the configured authorities, or that of a change. The caller must not modify the result.
+func (g *Gate) Authorities() []gossipstate.ID {
+	if roots := g.roots.Load(); roots != nil {
+		return *roots
+	}
+	return nil
+}
 
 // List returns the current access list. It is empty in a network without authorities.
 func (g *Gate) List() *gossipstate.Access {
@@ -55,8 +60,11 @@ func (g *Gate) HoldsList() bool { return g.List().Held() }
 func (g *Gate) knowsMembers() bool { return !g.Private() || g.HoldsList() && !g.reading.Load() }
 
 // Submits reports whether the access list lets owner submit jobs to all members: owner is an authority, or a rule lets it write keys
-// that begin with gossipstate.WorkPrefix. In a network without authorities it returns false.
+// that begin with gossipstate.WorkPrefix. It returns false unless Config names an authority: any member can make itself one by a change.
 func (g *Gate) Submits(owner gossipstate.ID) bool {
+	if !g.configured {
+		return false
+	}
 	list := g.List()
 	prefix, writers, _ := list.Writers().Rule(gossipstate.WorkPrefix)
 	return list.Authority(owner) || prefix == gossipstate.WorkPrefix && slices.Contains(writers, owner)

@@ -58,7 +58,7 @@ func (g *Gate) listsNaming(p peer.ID) [][]peer.ID {
 
 // offers returns those that this node makes to p.
 func (g *Gate) offers(a *attachment, p peer.ID) (offers []Secret) {
-	if !a.servesSecrets {
+	if !a.servesSecrets || g.Private() {
 		return nil
 	}
 	if a.Open || g.record(p).Open {

@@ -7,13 +7,16 @@ package gate
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"slices"
 	"sync"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap/atomicfile"
@@ -64,8 +67,34 @@ func (g *Gate) Secrets() []Secret {
 // HasSecret reports whether this node has settled in a network, or was given a secret. It then takes none from a grant.
 func (g *Gate) HasSecret() bool { return len(g.secrets.toProve()) > 0 }
 
-// IgnoresSecret reports whether the configured secret is ignored, because this node has settled in a network with another.
-func (g *Gate) IgnoresSecret() bool { return g.secrets.ignoresConfigured() }
+// IgnoresSecret reports whether this node's network has never had the configured secret. The user may think that the old one has
+// ended, so the node then admits by it only the peers that it knows.
+func (g *Gate) IgnoresSecret() bool { return !g.Private() && len(g.secrets.listener().unknown) > 0 }
+
+// IsSecret reports whether s admits a peer.
+func (g *Gate) IsSecret(s Secret) bool { return slices.Contains(g.Secrets(), s) }
+
+// SecretNames returns a public name for each secret that this node shares, the first of them first.
+func (g *Gate) SecretNames() (names []string) {
+	settled, _ := g.secrets.stored()
+	for _, s := range settled.shared {
+		names = append(names, s.Name())
+	}
+	return names
+}
+
+// WasOpen reports whether the present secret has been given to anyone who asked, by this node or another member.
+func (g *Gate) WasOpen() bool {
+	settled, _ := g.secrets.stored()
+	return settled.wasOpen && len(settled.shared) > 0 && !g.Private()
+}
+
+// NoteOpen makes WasOpen true until the secret changes.
+func (g *Gate) NoteOpen() {
+	if g.secrets.noteOpen() {
+		g.spawn(func(context.Context) { _ = g.saveSecrets(g.attached.Load()) }) // it has been logged
+	}
+}
 
 // NeedsSecret reports whether a new peer that dials this node at addr must prove a secret.
 func (g *Gate) NeedsSecret(addr multiaddr.Multiaddr) bool {
@@ -76,8 +105,16 @@ func (g *Gate) NeedsSecret(addr multiaddr.Multiaddr) bool {
 func (g *Gate) loadSecrets(a *attachment) error {
 	followsLink := a.Follower && g.link != nil // its store may have the secret of an older link
 	if !followsLink && (a.SecretFile != "" || a.Records != nil) {
-		g.secrets.restore(g.readSettlement(a))
-		g.saveSecrets(a) // one copy may be missing
+		stored := g.readSettlement(a)
+		if g.Private() && !stored.change.isPrivate() {
+			return nil
+		}
+		g.secrets.restore(stored)
+		g.noteAuthority(stored.change)
+		_ = g.saveSecrets(a) // one copy may be missing
+	}
+	if g.Private() {
+		return nil
 	}
 	if a.Secret != "" {
 		s, err := ParseSecret(a.Secret)
@@ -87,7 +124,7 @@ func (g *Gate) loadSecrets(a *attachment) error {
 		g.secrets.configure(s)
 	}
 	if g.IgnoresSecret() {
-		a.Log.Warn("the configured secret is ignored: "+ErrOtherNetwork.Error(), "hint", "correct the setting; or "+MoveHint)
+		a.Log.Warn("the configured secret is ignored, and no new peer is admitted: "+ErrOtherNetwork.Error(), "hint", IgnoredSecretHint)
 	}
 	if err := g.chooseRole(); err != nil {
 		return err
@@ -103,6 +140,19 @@ func (g *Gate) loadSecrets(a *attachment) error {
 
 // MoveHint tells a user how a node gets into another network.
 const MoveHint = "to move this node to another network, stop it and run 'p2pnode access leave'"
+
+// IgnoredSecretHint is the advice for a node of which IgnoresSecret is true.
+const IgnoredSecretHint = "to give the network this secret, run 'p2pnode access new-secret @FILE' on any member; " +
+	"otherwise correct the setting; " + MoveHint
+
+// StoredAuthority returns the authority that a stopped node has from a change, or "". records may be nil.
+func StoredAuthority(secretFile string, records Records) peer.ID {
+	a := &attachment{Attachment: Attachment{SecretFile: secretFile, Records: records, Log: slog.New(slog.DiscardHandler)}}
+	if c := new(Gate).readSettlement(a).change; c != nil {
+		return c.Authority
+	}
+	return ""
+}
 
 // Forget makes a stopped node new again. It gets a random secret of its own, because its former network may have the derived one.
 func Forget(secretFile string, records Records) error {
@@ -135,9 +185,11 @@ func (g *Gate) readSettlement(a *attachment) settlement {
 	switch {
 	case len(inStore.shared) == 0:
 		return inFile
-	case len(inFile.shared) == 0:
+	case len(inFile.shared) == 0, inStore.change.retires(inFile.shared...):
 		return inStore
-	case slices.ContainsFunc(inFile.shared, isInStore):
+	case inFile.change == nil && inStore.change != nil && slices.ContainsFunc(inFile.shared, isInStore):
+		return inStore // the change in the file is damaged
+	case slices.ContainsFunc(inFile.shared, isInStore), inFile.change.retires(inStore.shared...):
 		return inFile // it is written first, so the store may be older
 	}
 	a.Log.Warn("the secret in this file is ignored, because the store belongs to another network", "file", a.SecretFile, "hint", MoveHint)
@@ -146,13 +198,13 @@ func (g *Gate) readSettlement(a *attachment) settlement {
 }
 
 // saveSecrets writes the copies that are out of date. The next exchange retries a failure.
-func (g *Gate) saveSecrets(a *attachment) {
+func (g *Gate) saveSecrets(a *attachment) (failure error) {
 	saved := &g.saved
 	saved.mu.Lock()
 	defer saved.mu.Unlock()
 	s, changes := g.secrets.stored()
 	if !a.holdsState || len(s.shared) == 0 || changes > maxChanges {
-		return
+		return nil
 	}
 	text := s.encode()
 	save := func(held *[]byte, write func() error) {
@@ -161,6 +213,7 @@ func (g *Gate) saveSecrets(a *attachment) {
 		}
 		if err := write(); err != nil {
 			a.logLimited("cannot store the network's secret", "error", err)
+			failure = err
 			return
 		}
 		*held = text
@@ -171,4 +224,5 @@ func (g *Gate) saveSecrets(a *attachment) {
 	if a.Records != nil {
 		save(&saved.record, func() error { return a.Records.SetLocal(secretRecord, text) })
 	}
+	return failure
 }

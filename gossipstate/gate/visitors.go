@@ -111,6 +111,9 @@ func (g *Gate) noteRefused(c network.Conn) {
 	if !g.knowsMembers() || !g.triesToJoin(c) || g.Linked() {
 		return
 	}
+	if g.mayTell(g.Change(), c.RemotePeer()) {
+		return // it follows the change, or has made a rival one
+	}
 	if _, isRelay := g.relaySecrets.Load(c.RemotePeer()); isRelay {
 		return // it takes this node for a member of its own network
 	}
@@ -147,7 +150,7 @@ func (g *Gate) advice(c network.Conn) string {
 		return "to admit it, give it an address from 'p2pnode id --addrs', or run: " + grant
 	case g.isUnguarded(c):
 		return "it names no authority; to admit it, start it with an invite, or with --authority " +
-			ownerid.Peer(g.roots[0]).String() + " and then run on an authority: " + grant
+			ownerid.Peer(g.Authorities()[0]).String() + " and then run on an authority: " + grant
 	}
 	return "to admit it, run on an authority: " + grant
 }

@@ -31,13 +31,18 @@ func (m *member) readClock(index uint32, at time.Time) {
 	}
 }
 
-// OwnerTime returns a time that both this node's clock and that of owner have reached. It returns now if nothing is known of
-// the owner's clock.
-func (t *Table) OwnerTime(owner wire.ID, now time.Time) time.Time {
+// ClockAt returns a time that the clock of owner had reached at the local time at. It returns at if nothing is known of that clock.
+func (t *Table) ClockAt(owner wire.ID, at time.Time) time.Time {
 	if m := t.members[owner]; m != nil && owner != t.self && !m.reading.at.IsZero() {
-		if theirs := m.reading.project(now); theirs.Before(now) {
-			return theirs
-		}
+		return m.reading.project(at)
+	}
+	return at
+}
+
+// OwnerTime returns a time that both this node's clock and that of owner have reached.
+func (t *Table) OwnerTime(owner wire.ID, now time.Time) time.Time {
+	if theirs := t.ClockAt(owner, now); theirs.Before(now) {
+		return theirs
 	}
 	return now
 }

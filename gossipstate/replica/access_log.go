@@ -44,7 +44,7 @@ func (r *Replica) AccessLog() ([]gossipstate.AccessEvent, error) {
 
 // commitAccess commits a change of the access list together with its events. If the quota has no room for those, they are
 // only logged, so that a full list can still be reduced.
-func (t *loop) commitAccess(edit []gossipstate.Mutation, events []gossipstate.AccessEvent, actor string) error {
+func (t *loop) commitAccess(list *gossipstate.Access, edit []gossipstate.Mutation, events []gossipstate.AccessEvent, actor string) error {
 	now := time.Now()
 	for i := range events {
 		e := &events[i]
@@ -53,7 +53,7 @@ func (t *loop) commitAccess(edit []gossipstate.Mutation, events []gossipstate.Ac
 	}
 	var record []gossipstate.Mutation
 	if len(events) > 0 {
-		record = t.view.Access().With(edit).AppendLog(t.view.Me.Generation, events) // a restore brings segments of its own
+		record = list.With(edit).AppendLog(t.view.Me.Generation, events) // a restore brings segments of its own
 	}
 	_, err := t.holder.Commit(t.view.Members(), overlay(edit, record), now)
 	if _, full := errors.AsType[*gossipstate.QuotaError](err); full && len(record) > 0 {

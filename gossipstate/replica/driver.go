@@ -37,8 +37,9 @@ func (r *Replica) holderConfig() holder.Config {
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
 		SketchCells: func(owners int) int { return max(sketchCells, 2*owners) },
 	}
+	cfg.FollowsChanges, cfg.Exclusion = !r.follows && !cfg.Linked, r.exclusionOf(r.gate.Change(), false)
 	if r.gate.Private() {
-		cfg.Authorities, cfg.MayRead = r.gate.Authorities(), !c.AwaitGrant
+		cfg.Authorities, cfg.MayRead = r.gate.Authorities(), !c.AwaitGrant && cfg.Exclusion == nil
 	} else if !c.LargeState {
 		cfg.Quota = wire.BaseLimits()
 	}
@@ -51,6 +52,7 @@ func (d driver) Clock() wallclock.Verdict    { return d.t.r.clock.judge() }
 func (d driver) Sign(message []byte) []byte  { return d.t.r.sign(message) }
 func (d driver) Name(peer wire.ID) string    { return d.t.peerOf(peer).String() }
 func (d driver) Connected(peer wire.ID) bool { return d.t.r.isConnected(PeerOf(peer)) }
+func (d driver) Admits(peer wire.ID) bool    { return d.t.r.gate.Admits(d.t.peerOf(peer)) }
 func (d driver) HasPeers() bool {
 	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.Listens)
 }
@@ -113,6 +115,9 @@ func (d driver) Decided(ready *lifetime.Ready, now time.Time) {
 	t := d.t
 	if len(ready.Sync) > 0 && t.view.Reads() {
 		t.r.readFeedsSoon()
+	}
+	for _, aside := range ready.SetAside {
+		t.setAside(aside, now)
 	}
 	for _, c := range ready.Lapsed {
 		t.topics[c.Topic].recordDormantRemovals(c.Copy.Update(), now)

@@ -67,9 +67,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 	statuses, keys, access := newFeed[Transition](), newFeed[*Event](), newFeed[*Event]()
 	if err := r.do(ctx, func(t *loop) {
 		t.feeds[statuses], t.topics[wire.Members].feeds[keys] = true, holder.DescriptionPrefix
-		if r.gate.Private() {
-			t.topics[wire.Members].feeds[access] = gossipstate.AccessPrefix
-		}
+		t.topics[wire.Members].feeds[access] = gossipstate.AccessPrefix
 	}); err != nil {
 		return err
 	}

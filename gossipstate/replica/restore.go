@@ -119,7 +119,7 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 			err = ErrNoAuthority
 		case authority && !rs.backup.DryRun:
 			event := gossipstate.AccessEvent{Action: "restore", Detail: fmt.Sprintf("rules added: %d", added)}
-			err = t.commitAccess(edit, []gossipstate.AccessEvent{event}, actorOf(ctx))
+			err = t.commitAccess(t.view.Access(), edit, []gossipstate.AccessEvent{event}, actorOf(ctx))
 		}
 	})
 	return added, kept, errors.Join(stopped, err)
@@ -171,7 +171,7 @@ func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (Resto
 		}
 	}
 	if slices.Sort(out.Allowed); len(grants) > 0 {
-		if err := t.commitAccess(grants, t.view.Access().Events(grants), actor); err != nil {
+		if err := t.commitAccess(t.view.Access(), grants, t.view.Access().Events(grants), actor); err != nil {
 			return out, err
 		}
 	}

@@ -60,6 +60,7 @@ func (d driver) Wall(t time.Time) time.Time   { return d.p.node.wall(t) }
 func (d driver) Clock() wallclock.Verdict     { return d.p.clock.Judge(d.readClock()) }
 func (d driver) Sign(message []byte) []byte   { return ed25519.Sign(d.p.node.key, message) }
 func (d driver) Name(peer wire.ID) string     { return d.p.s.byID[peer].name() }
+func (driver) Admits(wire.ID) bool            { return true }
 func (d driver) Connected(peer wire.ID) bool  { return d.p.linkTo(peer) != nil }
 func (d driver) HasPeers() bool               { return len(d.p.Peers) > 0 }
 func (d driver) ExpectsPeers(empty bool) bool { return empty && !d.p.node.isFounder() }

@@ -94,7 +94,8 @@ var permissions = byRoute(map[permission][]string{
 	},
 	{scopeAdmin, allKeys}: {
 		"POST /v1/stop", "POST /v1/reload", "PATCH /v1/node/log-levels", "POST /v1/import", "POST /v1/restore",
-		"POST /v1/access", "POST /v1/access/remove", "POST /v1/access/invites", "DELETE /v1/access/invites/{id}",
+		"POST /v1/access", "POST /v1/access/remove", "POST /v1/access/secret",
+		"POST /v1/access/invites", "DELETE /v1/access/invites/{id}",
 		"GET /v1/config", "GET /v1/tokens", "POST /v1/tokens", "DELETE /v1/tokens/{name}",
 		"POST /v1/peers", "DELETE /v1/peers/{id}", "PUT /v1/topics/{topic}", "DELETE /v1/topics/{topic}",
 		"POST /v1/jobs/{id}/pause", "POST /v1/jobs/{id}/drain", "POST /v1/jobs/{id}/refuse", "POST /v1/jobs/{id}/resume",

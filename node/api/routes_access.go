@@ -100,6 +100,8 @@ func (s *Server) registerAccess(api huma.API) {
 		"Change the access list on an authority; without authorities, any member can grant, and can forget for itself"), s.changeAccess)
 	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
 	huma.Register(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
+	huma.Register(api, operation(api, http.MethodPost, secretPath, "access-secret",
+		"Change the network's secret, or make the network private, on any member"), s.changeSecret)
 	s.registerInvites(api)
 	s.registerLink(api)
 }
@@ -265,7 +267,8 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 			"wait until other nodes have adopted the keys (state.keep_after), or set them again on a node that may write them")
 	case errors.Is(err, replica.ErrOpenNetwork):
 		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is not private, so it has no access list", s.node.Info().Network),
-			"to add a node, give it an address from 'p2pnode id --addrs'; to limit or remove members, restart one with --private, and invite the others")
+			"to add a node, give it an address from 'p2pnode id --addrs'; to remove one, run 'p2pnode access new-secret --without NODE'; "+
+				"to limit members, run 'p2pnode access make-private'")
 	case errors.Is(err, replica.ErrTooManyGrants):
 		return problem(node.CodeQuotaExceeded, err.Error(), "")
 	case errors.Is(err, replica.ErrNoAuthority):
@@ -313,7 +316,8 @@ func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 }
 
 func accessListOf(l replica.AccessList) AccessList {
-	mode := node.ModeOf(l.Authorities, l.OpenMembers)
+	status := node.Status{Info: node.Info{Authorities: l.Authorities}, OpenMembers: l.OpenMembers, WasOpen: l.WasOpen}
+	mode := status.Mode()
 	return AccessList{
 		Schema: "p2pnode.access/v1", Mode: string(mode), Open: mode == node.ModeOpen, OpenMembers: list(l.OpenMembers, text),
 		Authorities: list(l.Authorities, text), Held: l.Held,

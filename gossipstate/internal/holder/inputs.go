@@ -87,6 +87,7 @@ type Inputs interface {
 
 	// Access lists and readers.
 	NoteOpenMember()
+	Exclude(x lifetime.Exclusion, authorities []wire.ID, now time.Time) (err error)
 	CheckAdmitted(now time.Time)
 	RefusedBy(by wire.ID, versions *[]wire.Want)
 	CopyAccessLists(now time.Time)

@@ -61,7 +61,7 @@ func (h *Holder) LoadRecords(tt *Topic) error {
 	for _, item := range tt.State.Items() {
 		tt.items.Put(item)
 	}
-	if err := h.Life.Load(tt.Name, h.Disk.Record, h.env.Now()); err != nil {
+	if err := errors.Join(h.Life.Load(tt.Name, h.Disk.Record, h.env.Now()), h.loadExclusion(tt)); err != nil {
 		return fmt.Errorf("loading the records of topic %q: %w", tt.Name, err)
 	}
 	if h.storedLead > 0 && tt.Name != wire.Members {

@@ -108,7 +108,7 @@ func (b Batch) Updates() (updates []wire.SyncUpdate) {
 // with the peer has sent.
 func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool) (batch Batch, left []wire.Want) {
 	h, state := s.h, s.h.topics[topic].State
-	if h.cfg.ReadsOnly {
+	if h.cfg.ReadsOnly || h.Life.AwaitsExclusion(topic) {
 		return nil, nil
 	}
 	bytes := 0

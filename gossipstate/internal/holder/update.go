@@ -40,6 +40,10 @@ func (h *Holder) Receive(tt *Topic, v *wire.Verified, a Arrival, now time.Time) 
 	}
 	digest := &v.Update().Digest
 	owner := digest.Owner
+	if h.predatesChange(tt, owner, a, now) {
+		h.count(countDropped, "not_member")
+		return gossipstate.Stale, false, nil
+	}
 	if owner == h.Self {
 		h.rollback.received(tt.Name, digest, h.Me.First)
 		h.Life.Arriving(tt.Name, v.Update(), a.forLifetime(), now)

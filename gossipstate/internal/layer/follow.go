@@ -64,9 +64,7 @@ func newCursor(ctx context.Context, r *replica.Replica, topic *replica.Topic, pr
 	if c.keys, err = topic.Track(ctx, prefix); err != nil {
 		return nil, err
 	}
-	if r.HasAuthorities() {
-		c.access, err = members.Track(ctx, gossipstate.AccessPrefix)
-	}
+	c.access, err = members.Track(ctx, gossipstate.AccessPrefix) // any network may become private
 	return c, err
 }
 

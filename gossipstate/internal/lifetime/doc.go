@@ -16,7 +16,8 @@
 //  4. Had C adopted k meanwhile, A and B would refuse its copy, and C would withdraw the value (rule 3).
 //
 // A silent owner is forgotten once no shared key depends on it (forget.go). Anyone can create owners in an open
-// network, so its operator may choose time limits instead (dormant.go).
+// network, so its operator may choose time limits instead (dormant.go). A change of the network's secret removes what
+// the excluded peers have written since (exclusion.go).
 //
 // The package is pure. Package holder feeds an Engine and carries out its decisions.
 package lifetime

@@ -232,6 +232,9 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (needsReview bool) 
 		if p = t.newPin(p.Record, kind, &d); lostWithDisk {
 			p.kind = orphaned // see marksOfHeld
 		}
+		if kind == replaced && t.mayBeTakenBack(p.Record) {
+			p.kind = orphaned
+		}
 		if kind == replaced && t.hidesOnlyNewer(p.Record) {
 			p.kind = replaced
 		}

@@ -37,6 +37,7 @@ type Ready struct {
 	Lapsed     []Dormant    // dormant copies to erase from the store
 	Sync       []policy.Key // topics, and the peers to sync them with; see RequestSync
 	Overrides  []Override
+	SetAside   []SetAside // to be stored before the copies are
 }
 
 // Change is a change of one topic, for watchers and the store.
@@ -71,7 +72,7 @@ const (
 
 // Ready returns the pending decisions, or nil if there are none.
 func (e *Engine) Ready() *Ready {
-	if r := &e.ready; len(r.Changes)+len(r.Gone)+len(r.Quarantine)+len(r.Lapsed)+len(r.Sync)+len(r.Overrides) == 0 {
+	if r := &e.ready; len(r.Changes)+len(r.Gone)+len(r.Quarantine)+len(r.Lapsed)+len(r.Sync)+len(r.Overrides)+len(r.SetAside) == 0 {
 		return nil
 	}
 	taken := e.ready
@@ -132,6 +133,7 @@ const (
 	Announce Purpose = "announce which copies this node keeps"
 	GiveUp   Purpose = "give up the keys that peers have forgotten"
 	Retract  Purpose = "withdraw keys that were deleted while this node was away"
+	Exclude  Purpose = "undo what peers wrote after they had lost access"
 )
 
 // Commits yields the commits that are due after a Tick. Each builds on the previous one, so the driver must make each

@@ -103,7 +103,10 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 			saveMaximum(clockRecord+t.name, &t.droppedClock),
 			saveMaximum(ownedClockRecord+t.name, &t.droppedOwnedClock),
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
+			save(arrivalsRecord+t.name, &t.arrivals.changed, t.encodeArrivals),
+			t.saveYielded(write),
 			t.savePins(write))
+		t.saveExclusion(writeAfter)
 		if t.receipts.changed {
 			writeAfter(receiptsRecord+t.name, t.encodeReceipts())
 			t.receipts.changed = false
@@ -113,6 +116,7 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 			t.droppedTime.changed = false
 		}
 	}
+	e.members.saveExclusion(writeAfter)
 	e.mustSave = e.mustSave && err != nil
 	return err
 }
@@ -185,6 +189,7 @@ func (e *Engine) Erase(name string) {
 	t := e.topics[name]
 	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
 	t.droppedTime.changed, t.droppedClock.changed, t.droppedOwnedClock.changed = true, true, true
+	t.arrivals.changed, t.excluded.changed, t.yielded.erase = true, true, true
 }
 
 // storedMaximum is a number that only increases, and is stored in a record of its own.

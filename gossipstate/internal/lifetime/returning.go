@@ -87,6 +87,7 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 	if !held || !e.node.Self.Writable() {
 		return
 	}
+	t.commitExclusion(commit)
 	upTo := e.ForgottenUpTo(name, &own)
 	if upTo <= t.own.gaveUpTo {
 		return

@@ -70,6 +70,7 @@ func (e *Engine) updateHorizons() {
 		}
 		t.horizon = h
 	}
+	e.expireYielded()
 }
 
 // isInTouch reports whether at least half of the other holders are present, so that the rest of the network learns of a

@@ -58,9 +58,11 @@ type Settings struct {
 	NameGiven   bool // Name was set, although it may be the default
 	Authorities []string
 	Private     bool
-	Invite      string       // a token, @FILE or ""
-	Link        *invite.Link // already applied to Name and Authorities; may be nil
-	Store       *store.Store // nil if it is not open
+	// ByChange is the authority that the node has from 'access make-private', or "". The gate keeps it, so it is not in the Record.
+	ByChange peer.ID
+	Invite   string       // a token, @FILE or ""
+	Link     *invite.Link // already applied to Name and Authorities; may be nil
+	Store    *store.Store // nil if it is not open
 }
 
 // Network is the network that a node runs in.
@@ -118,7 +120,7 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 			return n, n.refuse("invite", t.Network, "if the authority was replaced, name the new one with --authority")
 		}
 		n.Invite, n.NodeName, n.renewed = invite.ID(t.Key()), cmp.Or(t.Name, n.NodeName), true
-	case t == nil && s.Private && len(n.Authorities) == 0:
+	case t == nil && s.Private && len(n.Authorities) == 0 && cmp.Or(s.ByChange, self) == self:
 		n.Authorities = []string{self.String()}
 	}
 	if n.Token != nil {
@@ -248,6 +250,9 @@ func readToken(setting string) (*invite.Token, error) {
 // their keys.
 func (n *Network) CheckSuccession(self peer.ID) error {
 	old := n.stored
+	if len(old.Authorities) == 0 && n.settings.ByChange != "" {
+		old.Authorities = []string{n.settings.ByChange.String()}
+	}
 	if len(old.Authorities) == 0 || old.Joining || overlap(old.Authorities, n.Authorities) || !slices.Contains(n.Authorities, self.String()) {
 		return nil
 	}
