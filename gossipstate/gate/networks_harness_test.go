@@ -3,6 +3,7 @@ package gate
 // This file runs real gates on connected hosts. A machine stands for a node: it has settings, a disk, and a set of writes.
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -30,14 +31,15 @@ type machineStore struct {
 	records map[string][]byte
 	writes  map[string]bool // the networks in which they were made
 	grants  map[peer.ID]bool
+	members map[peer.ID]int // each has the number of its latest write
 }
 
 func newMachineStore() machineStore {
-	return machineStore{map[string][]byte{}, map[string]bool{}, map[peer.ID]bool{}}
+	return machineStore{map[string][]byte{}, map[string]bool{}, map[peer.ID]bool{}, map[peer.ID]int{}}
 }
 
 func (s machineStore) clone() machineStore {
-	return machineStore{maps.Clone(s.records), maps.Clone(s.writes), maps.Clone(s.grants)}
+	return machineStore{maps.Clone(s.records), maps.Clone(s.writes), maps.Clone(s.grants), maps.Clone(s.members)}
 }
 
 type machine struct {
@@ -86,6 +88,23 @@ func (m *machine) LookUp(_ context.Context, p peer.ID) {
 	}
 }
 
+func (m *machine) Knows(_ context.Context, p peer.ID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, isMember := m.store.members[p]
+	return isMember || m.store.grants[p]
+}
+
+func (m *machine) Exclude(_ context.Context, c *Change, joined bool) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if id := c.ID(); !bytes.Equal(m.store.records["excluded"], id[:]) {
+		maps.DeleteFunc(m.store.members, func(p peer.ID, _ int) bool { return !joined && !c.Stays(p) })
+		m.store.records["excluded"], m.store.grants = id[:], map[peer.ID]bool{}
+	}
+	return nil
+}
+
 // restart starts the gate as a node does. It goes on after a refused address, as a node does if that names a known member.
 func (m *machine) restart() {
 	m.stop()
@@ -98,7 +117,9 @@ func (m *machine) restart() {
 		Readers: readers.New(8, 1<<20, m.host.ConnManager()), Subscribers: readers.NewForSubscribers(8, m.host.ConnManager()),
 	}))
 	_, _ = bootstrap.Admit(g.Guard(m.host), m.bootstrap)
-	m.gate = g
+	if m.gate = g; g.Change() != nil {
+		require.NoError(m.t, m.Exclude(m.t.Context(), g.Change(), false))
+	}
 	ctx, cancel := context.WithCancel(m.t.Context())
 	stop := g.Start(func(f func(context.Context)) bool { go f(ctx); return true })
 	m.stop = func() {
@@ -129,10 +150,18 @@ func (m *machine) wipe() {
 func (m *machine) meet(other *machine) (together bool) {
 	require.NoError(m.t, m.host.Connect(m.t.Context(), *host.InfoFromHost(other.host)))
 	synctest.Sleep(exchangeTimeout + secretGrace)
-	if together = m.gate.Admits(other.host.ID()) && other.gate.Admits(m.host.ID()); together {
+	together = m.gate.Admits(other.host.ID()) && other.gate.Admits(m.host.ID())
+	if m.gate.Private() && other.gate.Private() { // these machines have no access list
+		together = m.gate.Change().Authority == other.gate.Change().Authority
+	}
+	if together {
 		for _, pair := range [][2]*machine{{m, other}, {other, m}} {
 			maps.Copy(pair[0].store.writes, pair[1].store.writes)
 			maps.Copy(pair[0].store.grants, pair[1].store.grants)
+			pair[0].store.members[pair[1].host.ID()] += 0
+			for p, write := range pair[1].store.members {
+				pair[0].store.members[p] = max(pair[0].store.members[p], write)
+			}
 		}
 	}
 	require.NoError(m.t, m.host.Network().ClosePeer(other.host.ID()))

@@ -103,6 +103,10 @@ func (w *networks) meet(a, b *machine) {
 		return w.hasList(m) && (len(s.shared) == 0 || len(s.sharedBy) > 0)
 	}
 	isRightful := hasSecretOf(a, b) || hasSecretOf(b, a) || isTold(a, b) || isTold(b, a) || beganByList(a) && beganByList(b)
+	isShutTo := func(m, other *machine) bool {
+		return m.gate.IgnoresSecret() && !m.open && !m.Knows(w.t.Context(), other.host.ID())
+	}
+	isRightful = isRightful && !isShutTo(a, b) && !isShutTo(b, a)
 	w.log = append(w.log, a.name+" meets "+b.name)
 	require.Equal(w.t, isRightful, a.meet(b), "whether %s and %s admit each other", a.name, b.name)
 }
@@ -147,19 +151,21 @@ var operations = map[string]func(w *networks, a, b *machine) (moved bool){
 		a.bootstrap, a.passphrase = []string{b.address()}, ""
 		return true
 	},
-	"has its disk saved, or restored": func(w *networks, a, _ *machine) bool {
-		if restore := w.snapshots[a]; restore != nil {
-			restore()
-			return true
-		}
-		file, _ := os.ReadFile(a.file) // a new machine has none
-		store := a.store.clone()
-		w.snapshots[a] = func() {
-			a.store, a.open = store.clone(), false
-			require.NoError(w.t, os.WriteFile(a.file, file, 0o600))
-		}
-		return false
-	},
+	"has its disk saved, or restored": func(w *networks, a, _ *machine) bool { return w.saveOrRestore(a) },
+}
+
+func (w *networks) saveOrRestore(a *machine) (restored bool) {
+	if restore := w.snapshots[a]; restore != nil {
+		restore()
+		return true
+	}
+	file, _ := os.ReadFile(a.file) // a new machine has none
+	store := a.store.clone()
+	w.snapshots[a] = func() {
+		a.store, a.open = store.clone(), false
+		require.NoError(w.t, os.WriteFile(a.file, file, 0o600))
+	}
+	return false
 }
 
 func (w *networks) step() {
@@ -189,19 +195,22 @@ func (w *networks) step() {
 }
 
 func TestNoSequenceOfMistakesMergesNetworksOrLocksAMemberOut(t *testing.T) {
+	forEachSequence(t, func(w *networks) {
+		if l := w.machines[6:10]; w.rng.IntN(2) == 0 { // the list starts in pairs
+			w.meet(l[0], l[1])
+			w.meet(l[2], l[3])
+		}
+		for range 40 {
+			w.step()
+		}
+	})
+}
+
+func forEachSequence(t *testing.T, play func(*networks)) {
 	for i := range *sequences {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				w := newNetworks(t)
-				if l := w.machines[6:10]; w.rng.IntN(2) == 0 { // the list starts in pairs
-					w.meet(l[0], l[1])
-					w.meet(l[2], l[3])
-				}
-				for range 40 {
-					w.step()
-				}
-			})
+			synctest.Test(t, func(t *testing.T) { play(newNetworks(t)) })
 		})
 	}
 }

@@ -52,7 +52,8 @@ func (e *ChangeError) Error() string { return e.Detail + "; " + e.Hint }
 
 // ChangeSecret ends all addresses, links and grants of a network without authorities. The members that stay follow by themselves,
 // also those that are away. The shared keys of the others are adopted. It returns once the running members have followed, or after
-// 10 s. Errors: *ChangeError, gate.ErrBadSecret, and those of a write, after which the change may be in force.
+// 10 s. Errors: *ChangeError, *CannotKeepError with Config.TimeLimits,
+// gate.ErrBadSecret, and those of a write, after which the change may be in force.
 func (r *Replica) ChangeSecret(ctx context.Context, o ChangeOptions) (result ChangeResult, err error) {
 	var secret gate.Secret
 	if o.Secret != "" && !o.Private {
@@ -65,6 +66,14 @@ func (r *Replica) ChangeSecret(ctx context.Context, o ChangeOptions) (result Cha
 	}
 	r.changingSecret.Lock()
 	defer r.changingSecret.Unlock()
+	if !r.keepsKeys() && !o.DryRun { // no pin would keep their keys
+		for _, p := range o.Without {
+			owner, _ := OwnerOf(p) // the zero ID has no keys
+			if _, err := r.adoptAll(ctx, owner, false, true); err != nil {
+				return result, err
+			}
+		}
+	}
 	var change *gate.Change
 	stopped := r.do(ctx, func(t *loop) {
 		if result, change, err = t.planChange(secret, &o); err == nil && change != nil && o.Private && !o.DryRun {

@@ -50,7 +50,7 @@ type cursor struct {
 	topic   *replica.Topic
 	prefix  string
 	keys    *replica.Tracker
-	access  *replica.Tracker // nil in a non-private network
+	access  *replica.Tracker
 	changed map[peer.ID]bool // the owners to read again
 	known   map[peer.ID]bool // the owners that had values in their last batch
 }
@@ -69,15 +69,11 @@ func newCursor(ctx context.Context, r *replica.Replica, topic *replica.Topic, pr
 }
 
 func (c *cursor) awaitChange(ctx context.Context) (err error) {
-	var accessChanged <-chan struct{}
-	if c.access != nil {
-		accessChanged = c.access.Changed()
-	}
 	select {
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-c.keys.Changed():
-	case <-accessChanged:
+	case <-c.access.Changed():
 		maps.Copy(c.changed, c.known)
 		_, err = c.access.Take(ctx) // only empties the queue
 	}

@@ -109,6 +109,9 @@ func (t *topic) noteArrivals(owner wire.ID, change *gossipstate.Result) {
 	if t.exclusion == nil && t.excluded.done != "" { // the node has left the network that had it
 		t.excluded = excluded{changed: true}
 	}
+	if slices.ContainsFunc(change.Removed, func(key string) bool { return gossipstate.Shared(t.name, key) }) {
+		t.arrivals.note(owner, t.arrivalTime())
+	}
 	previous := t.cfg.Self
 	for _, e := range change.Changed {
 		if author := origin.Of(owner, e).Author; author != previous && gossipstate.Shared(t.name, e.Key) {

@@ -108,10 +108,12 @@ func (e *Engine) Exclude(x Exclusion, now time.Time) {
 
 func (e *Engine) stays(author wire.ID) bool { return author == e.cfg.Self || e.exclusion.Stays(author) }
 
-// isSuspect reports whether author is excluded, and a write of it may have arrived after the change.
-func (t *topic) isSuspect(author wire.ID) bool {
-	return t.arrivals.of(author) > t.exclusion.Until.UnixMilli() && !t.stays(author)
+// mayBeLate reports whether a write of author may have arrived after the change.
+func (t *topic) mayBeLate(author wire.ID) bool {
+	return t.arrivals.of(author) > t.exclusion.Until.UnixMilli()
 }
+
+func (t *topic) isSuspect(author wire.ID) bool { return t.mayBeLate(author) && !t.stays(author) }
 
 func (t *topic) isBySuspect(r gossipstate.Record) bool {
 	return r.Entry != nil && gossipstate.Shared(t.name, r.Entry.Key) && t.isSuspect(r.Author())
@@ -134,13 +136,14 @@ func (t *topic) dropSuspects() {
 		note(p.Record)
 	}
 	t.setAside(found)
-	for _, owner := range t.taintedOwners(found) {
+	tainted := t.taintedOwners(found)
+	for _, owner := range tainted {
 		t.drop(owner, Access, keepAll)
 		t.unpinSuspects()
 	}
 	t.unpinSuspects()
 	pending := t.takeBackOwn(found)
-	if len(found)+len(pending) > 0 {
+	if len(found)+len(tainted)+len(pending) > 0 {
 		t.receipts = receipts{changed: true} // a write that a suspect has replaced must not count as obsolete
 		t.refused, t.objected = nil, nil
 	}
@@ -161,23 +164,21 @@ func (t *topic) setAside(found map[string]gossipstate.Record) {
 	}
 }
 
-// taintedOwners returns the other owners whose copies must go: first the suspects, and then the members that have adopted a write
-// of one, or have withdrawn a value because of it. Those members repair their own state when they hear of the change.
+// taintedOwners returns the other owners whose copies must go. The suspects come first. If they have written, any member whose state
+// has arrived since the change may have adopted their writes, or withdrawn its own. It repairs that when it hears of the change.
 func (t *topic) taintedOwners(found map[string]gossipstate.Record) []wire.ID {
 	var suspects, members []wire.ID
-	keys := slices.Collect(maps.Keys(found))
 	for _, item := range t.state.Items() {
-		isTainted := func(key string) bool {
-			r := t.state.GetOwned(item.Owner, key)
-			return t.isBySuspect(r) || r.Entry != nil && r.Withdrawn()
+		switch owner := item.Owner; {
+		case owner == t.cfg.Self:
+		case t.isSuspect(owner):
+			suspects = append(suspects, owner)
+		case t.mayBeLate(owner), slices.ContainsFunc(t.state.Contested(owner), t.isBySuspect):
+			members = append(members, owner)
 		}
-		switch {
-		case item.Owner == t.cfg.Self:
-		case t.isSuspect(item.Owner):
-			suspects = append(suspects, item.Owner)
-		case slices.ContainsFunc(keys, isTainted):
-			members = append(members, item.Owner)
-		}
+	}
+	if len(suspects)+len(found) == 0 {
+		return nil
 	}
 	return append(suspects, members...)
 }
