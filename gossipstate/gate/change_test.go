@@ -184,7 +184,10 @@ func (f *fleet) meetAll() {
 func (f *fleet) finish() {
 	f.say("all meet")
 	for _, m := range f.members {
-		m.restart()                                    // which forgets the rival changes of intruders
+		if m.gate.IgnoresSecret() { // health fails, so its user takes the passphrase back
+			m.passphrase = ""
+		}
+		m.restart()
 		if len(m.store.members) < 2 && !f.excused[m] { // it cannot make a change before it has synced
 			for _, other := range f.members {
 				m.store.members[other.host.ID()] += 0

@@ -182,11 +182,13 @@ func (g *Gate) cut(c network.Conn, change *Change) {
 	}
 }
 
-// awaitFollowed waits while this node is following a change.
+// isFollowing reports whether this node is between two secrets, and so cannot tell who is a member.
+func (g *Gate) isFollowing() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.shut
+}
+
 func (g *Gate) awaitFollowed(ctx context.Context) {
-	g.waitUntil(ctx, func() bool {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return !g.shut
-	})
+	g.waitUntil(ctx, func() bool { return !g.isFollowing() })
 }

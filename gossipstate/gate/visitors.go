@@ -108,7 +108,7 @@ func (g *Gate) triesToJoin(c network.Conn) bool {
 
 // noteRefused records and logs that the peer on c was not admitted, if it has tried to join. Each connection counts once.
 func (g *Gate) noteRefused(c network.Conn) {
-	if !g.knowsMembers() || !g.triesToJoin(c) || g.Linked() {
+	if !g.knowsMembers() || !g.triesToJoin(c) || g.Linked() || g.isFollowing() {
 		return
 	}
 	if g.mayTell(g.Change(), c.RemotePeer()) {
