@@ -16,6 +16,10 @@ func TestAllFeaturesFitIntoTheValue(t *testing.T) {
 	require.LessOrEqual(t, len(Encode(true, true, true, math.MaxInt32)), MaxValue-2, "the largest budget has two more digits at most")
 }
 
+func TestEveryNodeNamesItsRelease(t *testing.T) {
+	require.True(t, HasFeature(Encode(false, false, false, 0), Current))
+}
+
 func TestAMemberLowersTheBudgetOnlyToAMinimum(t *testing.T) {
 	for advertised, want := range map[string]int{
 		"1 1 memory=2048 later": 2 << 20, "1 1 memory=-5": minBudget, "1 1 memory=99999": 8 << 20, "1 1": 8 << 20,
