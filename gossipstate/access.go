@@ -55,6 +55,8 @@ type Access struct {
 
 	published    []string // sorted
 	keepPrefixes []string // of the entries under keepPrefix, sorted
+
+	byTopic map[string]*Access // see On
 }
 
 // Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
@@ -94,6 +96,7 @@ func (a *Access) readEntries() {
 	slices.Sort(a.published)
 	a.readInvites()
 	a.readNames()
+	a.readTopicRules(rules)
 }
 
 // add merges the list of one authority.
@@ -232,7 +235,8 @@ type Rule struct {
 	By         ID         // an authority that published the rule; zero for the rule of a configured authority
 	Written    uint64     // Unix ms, as claimed by that authority
 	Ephemeral  bool       // for RuleMember: the member is retired after it has gone
-	Topic      string     // for RulePublish
+	Revoked    bool       // for RuleRetired: the owner was revoked, and only its keys were kept
+	Topic      string     // for RulePublish, and for a RuleWrite whose Prefix is a TopicRule
 }
 
 // RuleKind is the type of a Rule.
@@ -266,8 +270,10 @@ func (a *Access) Rules() []Rule {
 			rule.Kind, rule.Owner, rule.Generation = RuleForget, id, a.forgotten[id]
 		} else if id, ok := ownerIn(key, retiredPrefix); ok {
 			rule.Kind, rule.Owner, rule.Name = RuleRetired, id, a.retired[id]
+			rule.Revoked = a.Distrusted(id)
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
+			rule.Topic, _ = RuledTopic(prefix)
 		} else if topic, ok := topicIn(key); ok {
 			rule.Kind, rule.Topic = RulePublish, topic
 		} else {

@@ -102,6 +102,9 @@ func inviteEvent(i Invite) AccessEvent {
 // ruleEvents describes the change of the write rule for prefix.
 func (a *Access) ruleEvents(after *Access, prefix string) (events []AccessEvent) {
 	detail := fmt.Sprintf("prefix %q", prefix)
+	if topic, ok := RuledTopic(prefix); ok {
+		detail = "topic " + topic
+	}
 	if !after.entries[writePrefix+prefix].Live() {
 		return []AccessEvent{{Action: "open-write", Detail: detail}}
 	}

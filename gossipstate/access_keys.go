@@ -49,7 +49,9 @@ func (a *Access) Honors(author ID, key string) bool {
 		return true
 	case !a.Member(author):
 		return a.entries[compactKey].Live() && !a.Distrusted(author)
-	case a.writers.ruleAllows(author, key): // what a member wrote before it became read-only stays
+	case a.dropsExcluded(author):
+		return false
+	case a.writers.prefixAllows(author, key): // what a member wrote before it became read-only stays
 		return true
 	}
 	for _, prefix := range slices.Backward(a.keepPrefixes) { // the longest match comes first

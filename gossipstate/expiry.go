@@ -190,9 +190,9 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 		}
 	})
 	x.track(owner, &Entry{Expires: later})
-	if s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, owner) { // and so all its keys
-		return events
-	}
+	crossed = slices.DeleteFunc(crossed, func(r Record) bool {
+		return s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, owner, r.Entry.Key) // and so all its shared keys
+	})
 	sortByKey(crossed)
 	for _, r := range crossed {
 		if e := r.Entry; !Shared(s.cfg.Domain.Topic, e.Key) || s.Get(e.Key) == r {

@@ -98,7 +98,7 @@ func (s *State) scanSigned(prefix, from string) iter.Seq[Record] {
 				best = nil
 			}
 			switch in := s.merged.place(s.cfg.Domain.Topic, l); {
-			case in == nil && s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, *l.owner):
+			case in == nil && s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, *l.owner, l.entry.Key):
 			case in == nil:
 				if !yield(l.record()) {
 					return

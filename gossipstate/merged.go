@@ -90,7 +90,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		m.hidden.swap(before, next)
 		return events // the entry is hidden from readers
 	}
-	if !shared && m.allowed.hidesOwned(topic, *owner) {
+	if !shared && m.allowed.hidesOwned(topic, *owner, key) {
 		return events
 	}
 	if next == nil {

@@ -12,6 +12,8 @@ type Writers struct {
 	rules    map[string][]ID // by prefix; owners rising
 	lengths  []int           // of the prefixes, longest first
 	readOnly map[ID]bool
+
+	topicRule string // the TopicRule that applies in addition, or ""; see Access.On
 }
 
 func newWriters(rules map[string][]ID, readOnly map[ID]bool) *Writers {
@@ -28,7 +30,20 @@ func newWriters(rules map[string][]ID, readOnly map[ID]bool) *Writers {
 }
 
 // Rule returns the prefix of the rule for key and its writers, in ascending order. ruled is false if no rule applies to key.
+// The rule of a topic limits those writers further, and has the empty prefix where it applies alone.
 func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
+	prefix, writers, ruled = w.prefixRule(key)
+	switch {
+	case w == nil || w.topicRule == "":
+		return prefix, writers, ruled
+	case !ruled:
+		return "", w.rules[w.topicRule], true
+	}
+	return prefix, slices.DeleteFunc(slices.Clone(writers), w.Excludes), true
+}
+
+// prefixRule is like Rule, but ignores the rule of the topic.
+func (w *Writers) prefixRule(key string) (prefix string, writers []ID, ruled bool) {
 	if w == nil {
 		return "", nil, false
 	}
@@ -45,7 +60,7 @@ func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 
 // Allow reports whether owner may write key, which must be a shared key.
 func (w *Writers) Allow(owner ID, key string) bool {
-	return !w.isReadOnly(owner) && w.ruleAllows(owner, key)
+	return !w.isReadOnly(owner) && !w.Excludes(owner) && w.prefixAllows(owner, key)
 }
 
 // isReadOnly reports whether owner has RoleReadOnly.
@@ -59,18 +74,23 @@ func (w *Writers) ReadOnlyMembers() []ID {
 	return slices.SortedFunc(maps.Keys(w.readOnly), ID.Compare)
 }
 
-// hidesOwned reports whether readers of topic do not see the owned keys of owner.
-func (w *Writers) hidesOwned(topic string, owner ID) bool {
-	return w.isReadOnly(owner) && topic != Members
+// hidesOwned reports whether readers of topic do not see an owned key of owner.
+func (w *Writers) hidesOwned(topic string, owner ID, key string) bool {
+	if w.isReadOnly(owner) {
+		return topic != Members
+	}
+	return w.ExcludesKey(owner, key)
 }
 
-func (w *Writers) ruleAllows(owner ID, key string) bool {
-	_, writers, ruled := w.Rule(key)
-	if !ruled {
-		return true
-	}
-	_, allowed := slices.BinarySearchFunc(writers, owner, ID.Compare)
-	return allowed
+func (w *Writers) prefixAllows(owner ID, key string) bool {
+	_, writers, ruled := w.prefixRule(key)
+	return !ruled || listed(writers, owner)
+}
+
+// listed reports whether the ascending owners include owner.
+func listed(owners []ID, owner ID) bool {
+	_, found := slices.BinarySearchFunc(owners, owner, ID.Compare)
+	return found
 }
 
 // sameRules reports whether w and other differ at most in their read-only members.
@@ -102,8 +122,8 @@ func appendOwners(b []byte, owners []ID) []byte {
 	return b
 }
 
-// SetWriters limits the merged view to the entries that w allows their owners to write. The owned keys of read-only members
-// are left out of List, Scan and events too. It returns the events that readers see.
+// SetWriters limits the merged view to the entries that w allows their owners to write. The owned keys of read-only members,
+// and those that the topic's rule excludes, are left out of List, Scan and events too. It returns the events that readers see.
 func (s *State) SetWriters(w *Writers) []Event {
 	old, topic := s.merged.allowed, s.cfg.Domain.Topic
 	owners := slices.SortedFunc(maps.Keys(s.owners), ID.Compare)
@@ -140,18 +160,21 @@ func (s *State) SetWriters(w *Writers) []Event {
 		events = appendChange(events, key, before[key], s.Visible(s.Get(key)))
 	}
 	for _, owner := range owners {
-		if hidden := w.hidesOwned(topic, owner); hidden != old.hidesOwned(topic, owner) {
-			events = s.appendOwned(events, owner, hidden)
+		if old.isReadOnly(owner) != w.isReadOnly(owner) || old.Excludes(owner) != w.Excludes(owner) {
+			events = s.appendOwned(events, owner, old)
 		}
 	}
 	return events
 }
 
-// appendOwned appends the events by which readers lose the owned keys of owner if hidden is set, and otherwise get them.
-func (s *State) appendOwned(events []Event, owner ID, hidden bool) []Event {
+// appendOwned appends the events by which readers lose or get owned keys of owner, because the rules are no longer old.
+func (s *State) appendOwned(events []Event, owner ID, old *Writers) []Event {
+	topic := s.cfg.Domain.Topic
 	for _, r := range s.ListOwned(owner, "") {
-		switch key := r.Entry.Key; {
-		case Shared(s.cfg.Domain.Topic, key):
+		key := r.Entry.Key
+		switch hidden := s.merged.allowed.hidesOwned(topic, owner, key); {
+		case Shared(topic, key):
+		case hidden == old.hidesOwned(topic, owner, key):
 		case hidden:
 			events = appendChange(events, key, s.Visible(r), Record{})
 		default:
@@ -169,9 +192,16 @@ func (s *State) Hidden(key string) []Record {
 	return s.merged.hidden.writers(key)
 }
 
-// Offends reports whether u sets a shared key that its owner may not write.
+// Offends reports whether u sets a shared key that its owner may not write, or an owned key that the topic's rule excludes.
 func (s *State) Offends(u *Update) bool {
-	return s.merged.allowed != nil && slices.ContainsFunc(u.Entries, func(e Entry) bool {
-		return !e.Tombstone && Shared(s.cfg.Domain.Topic, e.Key) && !s.merged.allowed.Allow(u.Digest.Owner, e.Key)
+	w, owner := s.merged.allowed, u.Digest.Owner
+	return w != nil && slices.ContainsFunc(u.Entries, func(e Entry) bool {
+		switch {
+		case e.Tombstone:
+			return false
+		case Shared(s.cfg.Domain.Topic, e.Key):
+			return !w.Allow(owner, e.Key)
+		}
+		return w.ExcludesKey(owner, e.Key)
 	})
 }

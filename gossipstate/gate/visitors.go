@@ -14,6 +14,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/ownerid"
 )
 
@@ -42,6 +43,8 @@ type RefusedPeer struct {
 	Attempts int
 	// OtherSecret means that it has the secret or a link of another network. A grant does not admit it.
 	OtherSecret bool
+	// Former is set if the access list records it as revoked or retired.
+	Former *gossipstate.FormerMember
 }
 
 func newNonMemberLimiter() *rate.Limiter {
@@ -121,11 +124,12 @@ func (g *Gate) noteRefused(c network.Conn) {
 	if a := g.attached.Load(); !g.Private() && g.isSought(c.RemotePeer()) { // this node's own secret may be the wrong one
 		g.spawn(func(ctx context.Context) { a.Replica.SecretsDiffer(ctx, c.RemotePeer()) })
 	}
-	g.attached.Load().logLimited("refused a peer that is not a member", "peer", c.RemotePeer(), "hint", g.advice(c))
+	former := g.former(c.RemotePeer())
+	g.attached.Load().logLimited("refused a peer that is not a member", "peer", c.RemotePeer(), "hint", g.advice(c, former))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := RefusedPeer{ID: c.RemotePeer(), Addr: c.RemoteMultiaddr().String(), Last: time.Now(), Attempts: 1}
-	p.OtherSecret = g.peers[p.ID].hasOtherSecret
+	p.OtherSecret, p.Former = g.peers[p.ID].hasOtherSecret, former
 	if i := slices.IndexFunc(g.refused, func(old RefusedPeer) bool { return old.ID == p.ID }); i >= 0 {
 		p.Attempts += g.refused[i].Attempts
 		g.refused = slices.Delete(g.refused, i, i+1)
@@ -137,10 +141,26 @@ func (g *Gate) noteRefused(c network.Conn) {
 const OtherSecretHint = "it has another secret; if it is yours, check its network.secret, " +
 	"or run 'p2pnode access leave' there and give it an address from 'p2pnode id --addrs'"
 
-// advice tells the operator how to admit the peer on c.
-func (g *Gate) advice(c network.Conn) string {
+// former returns what the access list records of p as a removed member, or nil.
+func (g *Gate) former(p peer.ID) *gossipstate.FormerMember {
+	owner, err := ownerid.Of(p)
+	if err != nil {
+		return nil
+	}
+	if f, ok := g.List().Former(owner); ok {
+		return &f
+	}
+	return nil
+}
+
+// advice tells the operator how to admit the peer on c, or that it was removed.
+func (g *Gate) advice(c network.Conn, former *gossipstate.FormerMember) string {
 	grant := "p2pnode access grant " + c.RemotePeer().String()
 	switch {
+	case former != nil && former.Revoked:
+		return former.String() + "; it stays out, and needs no action"
+	case former != nil:
+		return former.String() + "; stop it, or to admit it again, run on an authority: " + grant
 	case g.record(c.RemotePeer()).hasOtherSecret:
 		return OtherSecretHint
 	case !g.Private():

@@ -43,7 +43,7 @@ func (e *ConflictError) Error() string {
 // NotAllowedError is returned when the access list does not allow this node to write a key.
 type NotAllowedError struct {
 	Key     string
-	Prefix  string    // prefix of the write rule
+	Prefix  string    // prefix of the write rule; see also gossipstate.RuledTopic
 	Writers []peer.ID // peers that the rule allows; may be empty
 
 	ReadOnly  bool // this node is a read-only member or a reader, so no rule is the cause
@@ -60,7 +60,8 @@ func (e *NotAllowedError) Error() string {
 	case e.ReadOnly:
 		return fmt.Sprintf("this node may not write %.80q: it is a read-only member", e.Key)
 	}
-	return fmt.Sprintf("this node may not write %.80q: the access list allows only %d other nodes to write under %.80q", e.Key, len(e.Writers), e.Prefix)
+	return fmt.Sprintf("this node may not write %.80q: the access list allows only %d other nodes to write %s",
+		e.Key, len(e.Writers), RuleScope(e.Prefix))
 }
 
 // UnknownTopicError is returned for a topic that this replica has not joined.

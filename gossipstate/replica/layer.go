@@ -94,6 +94,15 @@ func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
 	return member
 }
 
+// Excludes reports whether the topic has a write rule of its own that does not name p. See gossipstate.TopicRule.
+func (t *Topic) Excludes(p peer.ID) bool {
+	if !t.r.gate.Private() {
+		return false
+	}
+	owner, err := OwnerOf(p)
+	return err != nil || t.r.gate.List().On(t.name).Writers().Excludes(owner)
+}
+
 // FormerWork returns the keys under gossipstate.WorkPrefix of the owners that were retired, revoked or forgotten in the
 // last 30 s in which this node could write, also before a restart. They are in the order in which they were removed.
 // Only Owner, Key and Value are set.

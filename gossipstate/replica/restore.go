@@ -166,8 +166,14 @@ func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (Resto
 	}
 	var grants []gossipstate.Mutation
 	for _, m := range mutations {
-		if prefix, forbidden := t.forbiddenBy(topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
-			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.view.Access().AllowWrite(rs.r.self, prefix)...)
+		if !t.forbids(topic, m.Key) {
+			continue
+		}
+		for _, prefix := range t.view.Access().On(topic).Writers().Forbidding(rs.r.self, m.Key) {
+			if !slices.Contains(out.Allowed, prefix) {
+				out.Allowed = append(out.Allowed, prefix)
+				grants = append(grants, t.view.Access().AllowWrite(rs.r.self, prefix)...)
+			}
 		}
 	}
 	if slices.Sort(out.Allowed); len(grants) > 0 {
@@ -185,7 +191,7 @@ func (rs *Restoration) plan(t *loop, target lifetime.BackupTarget) (out Restored
 	out.Skipped = rs.skipped[target.Topic]
 	for step := range rs.backup.Plan(target) {
 		key := step.Saved.Entry.Key
-		switch _, forbidden := t.forbiddenBy(target.Topic, key); {
+		switch forbidden := t.forbids(target.Topic, key); {
 		case strings.HasPrefix(key, gossipstate.LayerPrefix):
 		case !step.Writes():
 			out.count(target, step)

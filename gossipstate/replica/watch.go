@@ -203,7 +203,7 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 			continue
 		}
 		tt.seq++
-		r := recentEvent{now, e, Cause(holder.CauseOf(&e, holder.Cause(cause), access)), cause != CauseWrite}
+		r := recentEvent{now, e, Cause(holder.CauseOf(&e, holder.Cause(cause), access.On(tt.Name))), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
 		var out *Event // built once, and only if a watcher wants it

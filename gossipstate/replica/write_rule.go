@@ -5,11 +5,13 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/limits"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 )
@@ -20,9 +22,9 @@ var ErrNotMember = errors.New("the peer is not a member of the network")
 // ErrReadOnly is returned when write access is granted to a read-only member.
 var ErrReadOnly = errors.New("the member is read-only")
 
-// RuleChange is a change of the write rule for a prefix.
+// RuleChange is a change of the write rule for a prefix, or for a whole topic.
 type RuleChange struct {
-	Prefix   string  `json:"prefix"`
+	Prefix   string  `json:"prefix"`             // of keys, or a gossipstate.TopicRule
 	Writer   peer.ID `json:"writer,omitzero"`    // with Revoke, "" removes the whole rule
 	Revoke   bool    `json:"revoke,omitzero"`    // otherwise Writer is added to the rule
 	DropKeys bool    `json:"drop_keys,omitzero"` // remove the values of members that may no longer write them
@@ -55,9 +57,23 @@ func (c RuleChange) editRule(list *gossipstate.Access) ([]gossipstate.Mutation, 
 	}
 }
 
+// RuleScope describes for a message what the write rule with that prefix restricts: `under "app/"` or `on topic prices`.
+func RuleScope(prefix string) string {
+	if topic, ok := gossipstate.RuledTopic(prefix); ok {
+		return "on topic " + topic
+	}
+	return fmt.Sprintf("under %.80q", prefix)
+}
+
+// CoversKeys reports whether the rule restricts keys of users. Any other is read only by a layer, such as that of services.
+func (c RuleChange) CoversKeys() bool {
+	_, ofTopic := gossipstate.RuledTopic(c.Prefix)
+	return ofTopic || gossipstate.Shared("", c.Prefix)
+}
+
 // narrows reports whether some member may lose the right to write shared keys.
 func (c RuleChange) narrows(before, after *gossipstate.Access) bool {
-	if _, _, ruled := after.Writers().Rule(c.Prefix); !ruled || !gossipstate.Shared("", c.Prefix) {
+	if _, _, ruled := after.Writers().Rule(c.Prefix); !ruled || !c.CoversKeys() {
 		return false
 	}
 	prefix, _, ruled := before.Writers().Rule(c.Prefix)
@@ -65,7 +81,20 @@ func (c RuleChange) narrows(before, after *gossipstate.Access) bool {
 	return !addsWriter
 }
 
-// RuleImpact counts the shared keys of one topic that a RuleChange affects.
+// LacksTopicRules returns the members, running or not, whose release ignores a gossipstate.TopicRule. They are sorted by owner.
+// Errors: ErrStopped and that of ctx.
+func (r *Replica) LacksTopicRules(ctx context.Context) (members []peer.ID, err error) {
+	err = r.read(ctx, func(t *loop) {
+		for _, m := range t.view.Live.Members(time.Now()) {
+			if m.Owner != r.self && !limits.HasFeature(t.view.Described(m.Owner, limits.Key), limits.Current) {
+				members = append(members, PeerOf(m.Owner))
+			}
+		}
+	})
+	return members, err
+}
+
+// RuleImpact counts the keys of one topic that a RuleChange affects.
 type RuleImpact struct {
 	Kept     int `json:"kept,omitzero"`     // values that stay if a permitted writer adopts them
 	Removed  int `json:"removed,omitzero"`  // values that readers no longer see
@@ -83,14 +112,14 @@ func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact
 	before := t.r.gate.List()
 	edit, _ := c.Edit(before, t.r.self) // a revocation that is in force fails, and needs no edit
 	after := before.With(edit)
-	if len(edit) > 0 && c.narrows(before, after) && after.Writers().Allow(t.r.self, c.Prefix) {
+	if len(edit) > 0 && c.narrows(before, after) && after.On(t.name).Writers().Allow(t.r.self, c.Prefix) {
 		ctx, cancel := progress.WithTimeout(ctx, holderTimeout)
 		defer cancel()
 		t.r.catchUp(ctx, t.name)
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
 		_, v := tb.holder.Life.Keeper(tt.Name, time.Now())
-		impact = RuleImpact(lifetime.RuleImpact(v, t.r.self, after, c.Prefix))
+		impact = RuleImpact(lifetime.RuleImpact(v, t.name, t.r.self, after, c.Prefix))
 	})
 	return impact, err
 }
@@ -103,7 +132,7 @@ func (t *Topic) GrantImpact(ctx context.Context, member peer.ID) (impact RuleImp
 		return impact, err
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		impact = RuleImpact(lifetime.GrantImpact(tt.State, tb.view.Access(), owner, uint64(time.Now().UnixMilli())))
+		impact = RuleImpact(lifetime.GrantImpact(tt.State, t.name, tb.view.Access(), owner, uint64(time.Now().UnixMilli())))
 	})
 	return impact, err
 }

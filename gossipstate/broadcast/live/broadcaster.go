@@ -226,7 +226,7 @@ func (b *Broadcaster) update(owners []layer.Owner) {
 		if b.trustsMembers() {
 			b.readReport(author, o.Values)
 		}
-		if !b.replica.Contributes(o.ID, broadcast.Prefix) {
+		if !b.maySend(o.ID) {
 			o.Values = nil
 		}
 		before := b.logs.Last(author)

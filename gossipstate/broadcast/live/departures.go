@@ -87,7 +87,7 @@ func (b *Broadcaster) confirmDepartures(ctx context.Context) (waiting bool) {
 	}
 	now, present := time.Now(), map[peer.ID]bool{}
 	for _, m := range members {
-		present[m.ID] = b.replica.Contributes(m.ID, broadcast.Prefix)
+		present[m.ID] = b.maySend(m.ID)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

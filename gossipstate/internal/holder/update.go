@@ -319,7 +319,7 @@ func (h *Holder) notify(tt *Topic, events []gossipstate.Event, cause Cause) {
 	}
 	for i := range events {
 		if e := &events[i]; strings.HasPrefix(e.Key, gossipstate.WorkPrefix) {
-			tt.formerWork.note(e, CauseOf(e, cause, h.access.list))
+			tt.formerWork.note(e, CauseOf(e, cause, h.access.list.On(tt.Name)))
 		}
 	}
 	h.driver.Notify(tt, events, cause)

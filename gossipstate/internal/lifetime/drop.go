@@ -64,7 +64,7 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	e.formerAccess, e.custody.index.current = old, false
 	for _, t := range e.sorted {
 		if !t.ruled { // entries in the store that the rules hide were not readable before either, so they are not pinned
-			t.unguarded(func() { t.emit(t.state.SetWriters(storedUnder.Writers()), Access) })
+			t.unguarded(func() { t.emit(t.state.SetWriters(storedUnder.On(t.name).Writers()), Access) })
 			t.ruled = list.Held() || (!e.started.IsZero() && !t.copies.resumed) // true once readers can see this node's own writes
 		}
 	}
@@ -83,9 +83,10 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 				t.receipts.discount(owner, 0)
 			}
 		}
+		list := list.On(t.name)
 		honored := func(r gossipstate.Record) bool { return list.Honors(r.Owner, r.Entry.Key) }
 		t.concedeForbidden()
-		t.protectSuccessors(old, list)
+		t.protectSuccessors(old.On(t.name), list)
 		t.pins.ruling = true
 		t.pinning(honored, func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
 		t.pins.ruling = false

@@ -166,7 +166,7 @@ func (t *topic) stillValid(r gossipstate.Record) bool {
 	case t.pins.keeps != nil && !t.pins.keeps(r):
 		return false
 	}
-	return t.access == nil || t.access.Honors(r.Author(), r.Entry.Key)
+	return t.access == nil || t.access.On(t.name).Honors(r.Author(), r.Entry.Key)
 }
 
 func (t *topic) expired(e *wire.Entry) bool {

@@ -73,6 +73,7 @@ func (b *Backup) Add(topic string, d gossipstate.Digest, entries []wire.Entry, s
 		switch {
 		case !strings.HasPrefix(e.Key, b.prefix):
 		case saved.ReadOnly(d.Owner): // readers saw none of its keys
+		case saved.On(topic).Writers().ExcludesKey(d.Owner, e.Key):
 		case gossipstate.Shared(topic, e.Key):
 			if saved.Writers().Allow(d.Owner, e.Key) {
 				b.put(b.keys[topic], d.Owner, e)

@@ -371,6 +371,9 @@ func (t *topic) writesAsMuch(peer wire.ID) bool {
 		return true
 	}
 	return !slices.ContainsFunc(t.access.Rules(), func(rule gossipstate.Rule) bool {
+		if rule.Topic != "" && rule.Topic != t.name {
+			return false
+		}
 		return slices.Contains(rule.Writers, t.cfg.Self) && !slices.Contains(rule.Writers, peer)
 	})
 }
