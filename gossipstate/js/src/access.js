@@ -7,9 +7,14 @@ import { compare, compareBytes } from './wire.js'
 /** @typedef {Pick<import('./wire.js').Entry, 'key' | 'value' | 'clock' | 'tombstone'>} Entry */
 
 const AUTHORITY = utf8ToBytes('authority'), READ_ONLY = utf8ToBytes('read-only'), KEEP = utf8ToBytes('keep')
+/** The prefix of the keys that the nodes' layers write. The write rule for LAYERS + 'topic/' + a name restricts that whole topic. */
+const LAYERS = '~/.p2pnode/'
 
 /** @type {(a: Entry, b: Entry | undefined) => boolean} */
 const outweighs = (a, b) => !b || (compare(a.clock, b.clock) || compare(a.tombstone, b.tombstone) || compareBytes(a.value, b.value)) > 0
+
+/** @type {(value: Uint8Array | undefined) => boolean} whether an entry under access/keep/ keeps values */
+const keeps = (value) => value !== undefined && compareBytes(value, KEEP) === 0
 
 export class Access {
   /** @type {Set<string>} */
@@ -26,12 +31,16 @@ export class Access {
   #keep
   /** @type {(name: string) => boolean} whether the list has a live entry of that name */
   #lists
+  /** @type {string | undefined} the prefix of the topic's own write rule */
+  #topicRule
 
   /**
    * @param {string[]} configured The authorities that the application trusts; none in a non-private network.
    * @param {(owner: string) => Iterable<Entry>} entriesOf An owner's entries on the topic members.
+   * @param {string} [topic] The topic whose keys are judged.
    */
-  constructor(configured, entriesOf) {
+  constructor(configured, entriesOf, topic) {
+    this.#topicRule = topic && `${LAYERS}topic/${topic}`
     /** @type {Map<string, Entry>} */
     const list = new Map()
     /** @type {(kind: string) => [string, Uint8Array][]} */
@@ -70,13 +79,23 @@ export class Access {
   /** @type {(owner: string, key: string) => boolean} whether the rule with the longest prefix lets owner write a shared key */
   #ruleAllows = (owner, key) => longestMatch(this.writers, key)?.has(owner) ?? true
 
+  /** @type {(owner: string) => boolean} whether the topic has a write rule of its own that does not name owner */
+  excludes = (owner) => this.#topicRule !== undefined && this.writers.get(this.#topicRule)?.has(owner) === false
+
   /** @type {(owner: string, key: string) => boolean} */
-  mayWrite = (owner, key) => !this.readOnly.has(owner) && this.#ruleAllows(owner, key)
+  mayWrite = (owner, key) => !this.readOnly.has(owner) && !this.excludes(owner) && this.#ruleAllows(owner, key)
+
+  /** @type {(owner: string, key: string) => boolean} whether readers see an owned key */
+  showsOwned = (owner, key) => {
+    if (this.readOnly.has(owner)) return false
+    return !this.excludes(owner) || key.startsWith(LAYERS) || key.startsWith('work/')
+  }
 
   /** @type {(owner: string, key: string) => boolean} whether a value of owner is to stay, if need be as an adopted copy */
   honors = (owner, key) => {
     if (this.isMember(owner)) {
-      return this.#ruleAllows(owner, key) || compareBytes(longestMatch(this.#keep, key) ?? new Uint8Array(), KEEP) === 0
+      if (this.excludes(owner) && !keeps(this.#keep.get(this.#topicRule ?? ''))) return false
+      return this.#ruleAllows(owner, key) || keeps(longestMatch(this.#keep, key))
     }
     if (this.#lists(`dropped/${owner}`) || this.#lists(`revoked/${owner}`)) return false
     return this.#lists(`retired/${owner}`) || this.#lists('compact')

@@ -118,7 +118,7 @@ test('a follower of a testnet', async (t) => {
     await eventually(() => assert.deepEqual([learning.get('later')?.text(), learning.connected], ['n1', true]))
     await Promise.all([roaming.close(), learning.close()])
     await sees('lease', undefined)
-    for (const { name } of [n1, n2]) await eventually(() => cli('--node', name, 'access', 'forget', n3.id))
+    for (const { name } of [n1, n2]) await eventually(() => cli('--node', name, 'access', 'forget', n3.id, '--yes'))
     const now = performance.now.bind(performance)
     sub.mock.method(performance, 'now', () => 100 * now()) // shortens the wait before an owner is dropped
     await sees('last', undefined)
@@ -174,7 +174,7 @@ test('a follower needs a grant in a network with authorities, and obeys its writ
   await eventually(() => assert.rejects(follow(libp2p, { peers, timeout: 0 }), /its network has authorities/))
   const state = await follow(libp2p, { peers, authorities: [id], timeout: DEADLINE, interval: 500 })
   assert.equal(state.get('app/color').text(), 'red')
-  await cli('access', 'grant', self, '--write', 'app/', '--drop-keys')
+  await cli('access', 'grant', self, '--write', 'app/', '--drop-keys', '--yes')
   await eventually(async () => assert.deepEqual(pairs(state.list()), await stateOf({ call: (...args) => call(socket, ...args) })))
   await eventually(() => assert.deepEqual(state.list().map((item) => item.key), ['size']))
 })

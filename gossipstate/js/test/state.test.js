@@ -125,6 +125,25 @@ test('an adopted copy ranks as its original, unless its origin is invalid', asyn
   assert.deepEqual(await apply(b.commit('k', 'own', 3n, 0n, origin(a, 1).subarray(0, 9))), ['set k own'])
 })
 
+test('the rule of a topic hides the shared and owned keys of the other members, on that topic only', async () => {
+  const { a, b, apply, edit } = await underAuthority(), onlyA = hexToBytes(a.id)
+  await apply(b.commit('k', 'b'))
+  await apply(b.commit('~/x', 'b'))
+  assert.deepEqual(await edit({ 'write/~/.p2pnode/topic/other': onlyA }), [])
+  assert.deepEqual(await edit({ 'write/~/.p2pnode/topic/main': onlyA }), ['delete k b', 'delete ~/x b'])
+  assert.deepEqual(await apply(b.commit('~/y', 'b')), [])
+  assert.deepEqual(await apply(a.commit('~/y', 'a')), ['set ~/y a'])
+  assert.deepEqual(await edit({ 'write/~/.p2pnode/topic/main': null }), ['set k b', 'set ~/x b', 'set ~/y b'])
+})
+
+test('the rule of a topic that keeps values shows them until they are adopted', async () => {
+  const { a, b, view, apply, edit } = await underAuthority()
+  await apply(b.commit('k', 'b'))
+  assert.deepEqual(await edit({ 'write/~/.p2pnode/topic/main': hexToBytes(a.id), 'keep/~/.p2pnode/topic/main': 'keep' }), [])
+  assert.deepEqual(await apply(b.commit('k', 'later', 2n)), [])
+  assert.equal(view.get('k').text(), 'b')
+})
+
 test('a withdrawn value stays until a later sync, and an expired one does not', async () => {
   const { a, view, apply, sync } = await underAuthority()
   await apply(a.commit('k', 'v'))
