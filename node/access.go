@@ -174,6 +174,10 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 		r.AddProblems(p)
 		r.Add(p.Check("feed"))
 	}
+	for _, p := range n.ignoredRules(ctx, list, r.Members) {
+		r.AddProblems(p)
+		r.Add(p.Check("rules"))
+	}
 	for _, limit := range list.ReaderLimits {
 		p := feature.Warn(codeReadersRefused, "readers or subscribers were limited in the last 10 minutes: "+limit.Detail, limit.Hint)
 		r.AddProblems(p)

@@ -40,7 +40,8 @@ type TopicRemoval = removal.Topic
 
 // RemoveMember ends the membership of a peer, running or not. This node must be an authority. If keys that are to stay cannot be adopted,
 // or a retirement would harm a ring or the voters, the error has the code cannot-retire and the peer stays a member. Other errors are
-// those of replica.Replica.EditAccess and gossipstate.Access.Revoke.
+// those of replica.Replica.EditAccess and gossipstate.Access.Revoke. Except with RemoveRetire, the invite that the peer has used is
+// revoked too, if it has a use left.
 func (n *Node) RemoveMember(ctx context.Context, member peer.ID, o RemoveOptions) (Removal, error) {
 	return n.remove(ctx, member, removal.Options{Mode: o.Mode, DryRun: o.DryRun, Force: o.Force})
 }

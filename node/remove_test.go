@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 	"github.com/p2pnode/p2pnode/node/consensus"
@@ -163,4 +165,27 @@ func TestRetiredKeysOutliveTheirRevokedKeeper(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []TopicRemoval{{Topic: "main", Removed: 1}}, done.Topics)
 	authority.awaitKeysWithout(t, writer, 0)
+}
+
+func TestRevokeEndsTheInviteThatTheMemberUsedAndNamesTheOthers(t *testing.T) {
+	t.Parallel()
+	authority, machine := underFirst(t, 1, func(int, *Config, []string) {})[0], gossipstate.ID{7}
+	used, other := gossipstate.ID{8}, gossipstate.ID{9}
+	for _, key := range []gossipstate.ID{used, other} {
+		authority.editAccess(t, authority.Info().ID, func(a *gossipstate.Access, self gossipstate.ID) []gossipstate.Mutation {
+			return a.PutInvite(gossipstate.Invite{Key: key, Issuer: self, Root: self, Expires: math.MaxInt64, Uses: 50})
+		})
+	}
+	authority.editAccess(t, replica.PeerOf(machine), func(a *gossipstate.Access, id gossipstate.ID) []gossipstate.Mutation {
+		i, _ := a.Invite(used)
+		join, _ := a.Redeem(i, id, 0)
+		return join
+	})
+	done, err := authority.RemoveMember(deadline(t), replica.PeerOf(machine), RemoveOptions{})
+	require.NoError(t, err)
+	require.Equal(t, []string{invite.ID(used)}, done.RevokedInvites)
+	require.Equal(t, []string{invite.ID(other)}, done.OpenInvites)
+	list, err := authority.Replica().Access(deadline(t))
+	require.NoError(t, err)
+	require.Equal(t, []bool{true, false}, convert(list.Invites, func(i gossipstate.Invite) bool { return i.Revoked }))
 }

@@ -20,7 +20,7 @@ func (c *AccessChange) checkReadOnly() error {
 
 func (s *Server) grantReadOnly(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
 	done, err := s.node.GrantReadOnly(ctx, id, node.ReadOnlyOptions{DryRun: c.DryRun, Force: c.Force})
-	out.Changed = done.Changed
+	out.Changed, out.KeysUncounted = done.Changed, done.Uncounted
 	out.Rule = &RuleReport{
 		Topics: list(done.Topics, func(t node.TopicRemoval) RuleTopic {
 			return RuleTopic{Topic: t.Topic, Kept: t.Kept, Removed: t.Removed}

@@ -1,10 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +46,8 @@ type AccessRule struct {
 
 	Name      string `json:"name,omitempty"`      // for member rules: the name that belongs to the peer; for retired rules: the one that it had
 	Ephemeral bool   `json:"ephemeral,omitempty"` // for member rules: the peer is retired after it has gone
-	Topic     string `json:"topic,omitempty"`     // for publish rules: the topic that any peer may read
+	Revoked   bool   `json:"revoked,omitempty"`   // for retired rules: the peer was revoked, and only its keys were kept
+	Topic     string `json:"topic,omitempty"`     // for publish rules: the topic that any peer may read; for write rules: the topic, if the rule restricts a whole one
 }
 
 // AccessChange is a request to change the access list.
@@ -52,13 +55,13 @@ type AccessChange struct {
 	Do        string  `json:"do" enum:"grant,revoke,forget,publish,unpublish" doc:"the operation"`
 	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix; omit it with revoke and write to let every member write the prefix again"`
 	Authority bool    `json:"authority,omitempty" doc:"with grant: make the peer an authority, so that its own access list also applies"`
-	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
+	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix; a final * stands for the rest of the key"`
 	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget or revoke: first adopt the shared keys that only this peer holds"`
 	DropKeys  bool    `json:"drop_keys,omitempty" doc:"with write or revoke: remove the values of those who lose access"`
 	Force     bool    `json:"force,omitempty" doc:"with write, revoke or read_only: continue even if values cannot be adopted"`
 	DryRun    bool    `json:"dry_run,omitempty" doc:"change nothing, and report what would happen"`
 	ReadOnly  bool    `json:"read_only,omitempty" doc:"with grant: let the peer only read; a member first hands over its shared keys"`
-	Topic     string  `json:"topic,omitempty" maxLength:"128" doc:"with publish or unpublish: the topic"`
+	Topic     string  `json:"topic,omitempty" maxLength:"128" doc:"with publish or unpublish: the topic; with write set to *: the topic whose keys and events the rule restricts"`
 }
 
 // AccessChanged is the result of an AccessChange.
@@ -75,6 +78,10 @@ type AccessOutcome struct {
 	Local       bool `json:"local,omitempty" doc:"the network has no authorities, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys that are removed"`
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that are adopted"`
+
+	KeysUncounted bool `json:"keys_uncounted,omitempty" doc:"more keys may be removed than keys_removed"`
+
+	Former *FormerMember `json:"former,omitempty" doc:"with grant: only if the peer had been revoked or retired"`
 
 	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
 	WasReadOnly bool `json:"was_read_only,omitempty" doc:"the grant has ended the peer's role read-only"`
@@ -111,8 +118,8 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 	if c.Do == "publish" || c.Do == "unpublish" {
 		return s.changePublished(ctx, c)
 	}
-	if c.Topic != "" {
-		return nil, invalid("body.topic", c.Topic, "is valid only with publish and unpublish")
+	if err := c.checkTopic(); err != nil {
+		return nil, err
 	}
 	if err := c.checkReadOnly(); err != nil {
 		return nil, err
@@ -127,6 +134,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		done := &out.Body
 		return &output[AccessOutcome]{AccessOutcome{
 			AccessChanged: done.AccessChanged, Name: done.Name, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept, DryRun: c.DryRun,
+			KeysUncounted: done.KeysUncounted,
 		}}, nil
 	}
 	if c.KeepKeys && c.Do != "forget" {
@@ -144,6 +152,9 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		}
 	}
 	out := AccessOutcome{Peer: text(id), Name: s.memberName(ctx, id), DryRun: c.DryRun}
+	if former, was := s.node.Replica().Former(id); was && c.Do == "grant" {
+		out.Former, out.Name = formerMemberOf(&former), cmp.Or(out.Name, former.Name)
+	}
 	var err error
 	switch {
 	case c.ReadOnly:
@@ -151,9 +162,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 	case changesRule:
 		err = s.changeRule(ctx, c, id, &out)
 	case c.Do == "forget":
-		var done replica.ForgetResult
-		done, err = s.node.Replica().ForgetMember(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
-		out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
+		err = s.forget(ctx, c, id, &out)
 	default:
 		err = s.grant(ctx, c, id, &out)
 	}
@@ -161,6 +170,24 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		return nil, s.failAccess(ctx, err, id)
 	}
 	return &output[AccessOutcome]{out}, nil
+}
+
+// forget drops the state of id. This node counts and adopts keys only on its own topics, but an authority's rule applies on all.
+func (s *Server) forget(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
+	r := s.node.Replica()
+	members, err := r.Members(ctx)
+	if err != nil {
+		return err
+	}
+	done, err := r.ForgetMember(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
+	out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
+	lacks := func(topic string) bool { return !slices.Contains(r.Topics(), topic) }
+	for _, m := range members {
+		if m.ID == id && !done.Local {
+			out.KeysUncounted = slices.ContainsFunc(m.Topics, lacks)
+		}
+	}
+	return err
 }
 
 // grant makes id an ordinary member or an authority.
@@ -308,8 +335,8 @@ func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 	if len(e.Writers) > 1 {
 		who += fmt.Sprintf(" and %d more", len(e.Writers)-1)
 	}
-	return problem(node.CodeNotAllowed, fmt.Sprintf("network %q lets %s write under %q", s.node.Info().Network, who, clip(e.Prefix)),
-		"choose another key, or ask the authority: p2pnode access ls")
+	return problem(node.CodeNotAllowed, fmt.Sprintf("network %q lets %s write %s", s.node.Info().Network, who, replica.RuleScope(e.Prefix)),
+		"choose another key or topic, or ask the authority: p2pnode access ls")
 }
 
 func accessListOf(l replica.AccessList) AccessList {
@@ -332,7 +359,7 @@ func grantRuleOf(g replica.Grant) AccessRule {
 func accessRuleOf(r gossipstate.Rule) AccessRule {
 	out := AccessRule{
 		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix, Name: r.Name, Ephemeral: r.Ephemeral,
-		Topic:   r.Topic,
+		Topic: r.Topic, Revoked: r.Revoked,
 		Writers: list(r.Writers, func(id gossipstate.ID) string { return replica.PeerOf(id).String() }),
 	}
 	if r.Kind != gossipstate.RuleWrite && r.Kind != gossipstate.RulePublish {

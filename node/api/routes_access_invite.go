@@ -59,6 +59,22 @@ type RefusedPeer struct {
 	Address  string `json:"address"`
 	Last     Time   `json:"last"`
 	Attempts int    `json:"attempts"`
+
+	Former *FormerMember `json:"former,omitempty" doc:"only if the peer was revoked or retired"`
+}
+
+// FormerMember describes a member that was removed.
+type FormerMember struct {
+	Name    string `json:"name" doc:"empty if it is no longer known"`
+	Revoked bool   `json:"revoked" doc:"otherwise it was retired"`
+	Removed Time   `json:"removed" doc:"according to the authority"`
+}
+
+func formerMemberOf(f *gossipstate.FormerMember) *FormerMember {
+	if f == nil {
+		return nil
+	}
+	return &FormerMember{Name: f.Name, Revoked: f.Revoked, Removed: claimedTime(f.Removed)}
 }
 
 func inviteOf(i gossipstate.Invite) Invite {
@@ -76,7 +92,7 @@ func claimedTime(ms uint64) Time {
 }
 
 func refusedPeerOf(p replica.RefusedPeer) RefusedPeer {
-	return RefusedPeer{Peer: p.ID.String(), Address: p.Addr, Last: stamp(p.Last), Attempts: p.Attempts}
+	return RefusedPeer{Peer: p.ID.String(), Address: p.Addr, Last: stamp(p.Last), Attempts: p.Attempts, Former: formerMemberOf(p.Former)}
 }
 
 func (s *Server) registerInvites(api huma.API) {

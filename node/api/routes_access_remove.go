@@ -35,6 +35,10 @@ type RemovalReport struct {
 	Rings       []string       `json:"rings" doc:"the rings that it was in, as TOPIC/RING"`
 	Voter       bool           `json:"voter" doc:"it was removed from the voters"`
 	Warnings    []Problem      `json:"warnings"`
+
+	KeysUncounted  bool     `json:"keys_uncounted,omitempty" doc:"more keys may be removed than keys_removed; the warnings say where"`
+	RevokedInvites []string `json:"revoked_invites,omitempty" doc:"the invites that it had used, and that are revoked with it"`
+	OpenInvites    []string `json:"open_invites,omitempty" doc:"after a revocation: the invites that still admit any machine that has their token"`
 }
 
 // TopicRemoval counts the keys of a removed member on one topic.
@@ -86,6 +90,8 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		Rings:    append([]string{}, done.Rings...),
 		Topics:   list(done.Topics, func(t node.TopicRemoval) TopicRemoval { return TopicRemoval(t) }),
 		Warnings: list(done.Warnings, func(p node.Problem) Problem { return Problem(p) }),
+
+		KeysUncounted: done.Uncounted, RevokedInvites: done.RevokedInvites, OpenInvites: done.OpenInvites,
 	}
 	for _, t := range done.Topics {
 		report.KeysKept, report.KeysRemoved = report.KeysKept+t.Kept, report.KeysRemoved+t.Removed

@@ -158,3 +158,29 @@ func TestCompatInvitesWorkAcrossAnUpgrade(t *testing.T) {
 		n.sees(n.within(soon), name, "app/color", "teal")
 	}
 }
+
+func TestCompatRuleOfATopicWaitsForTheUpgradeOfEveryMember(t *testing.T) {
+	t.Parallel()
+	n, p := planNet(t, 2)
+	old := n.using(latestBinary(t))
+	n.startWithFlags(p.Nodes[0], "--private")
+	old.startWithFlags(p.Nodes[1], "--invite", strings.TrimSpace(n.cli("n1", "access", "invite")))
+	n.becomes(n.within(soon), "n1", "n2", "alive")
+	grant := []string{"access", "grant", "n1", "--write", "*", "--topic", "main"}
+	_, code := n.run("n1", "", grant...)
+	require.Equal(t, node.ExitConflict, code)
+
+	n.terminate("n2")
+	n.startWithFlags(p.Nodes[1])
+	n.poll(n.within(soon), "the rule", func() (any, bool) {
+		out, code := n.run("n1", "", grant...)
+		return out, code == 0
+	})
+
+	n.terminate("n2")
+	old.startWithFlags(p.Nodes[1])
+	n.poll(n.within(soon), "the warning about the downgrade", func() (any, bool) {
+		out, _ := n.run("n1", "", "health")
+		return out, strings.Contains(out, "ignores the write rules of topics")
+	})
+}

@@ -79,9 +79,7 @@ func (p *plan) predict() {
 	for _, topic := range p.topics() {
 		p.account(topic, estimate(p.holders(topic), topic))
 	}
-	if p.Mode != DropKeys {
-		p.checkHolders()
-	}
+	p.checkHolders()
 	p.checkVoters()
 	if p.Mode == Retire && p.own == nil && p.member.Status == "alive" {
 		p.warn("keys-at-risk", feature.Label(p.member)+" does not take part in its retirement, so what it writes meanwhile can be lost",
@@ -202,8 +200,8 @@ func (p *plan) account(topic string, c keyCount) {
 	case p.Mode == DropKeys:
 		t.Removed = all
 	case c.Left > 0 && len(c.Forbidden) > 0:
-		p.object(fmt.Sprintf("no other running holder of topic %s may write its keys under %q", topic, c.Forbidden[0]),
-			fmt.Sprintf("name a successor with 'p2pnode access grant NODE --write %q'", c.Forbidden[0]))
+		p.object(fmt.Sprintf("no other running holder of topic %s may write its keys %s", topic, replica.RuleScope(c.Forbidden[0])),
+			fmt.Sprintf("name a successor with 'p2pnode access grant NODE %s'", feature.WriteFlags(c.Forbidden[0])))
 	case c.Left > 0:
 		p.object(fmt.Sprintf("the other holders of topic %s have no capacity for %d of its keys", topic, c.Left),
 			"add a node that holds the topic, or delete keys")
@@ -232,8 +230,13 @@ func (p *plan) checkHolders() {
 	}
 	for _, topic := range theirs {
 		detail := fmt.Sprintf("no other node that could adopt its keys on topic %s has answered", topic)
+		if slices.Contains(covered, topic) {
+			continue
+		}
+		p.result.Uncounted = true
 		switch {
-		case slices.Contains(covered, topic):
+		case p.Mode == DropKeys:
+			p.warn("keys-at-risk", fmt.Sprintf("the keys of %s on topic %s were not counted", feature.Label(p.member), topic), "")
 		case p.keepsOwn():
 			p.object(detail, fmt.Sprintf("start another holder, or run 'p2pnode topics join %s' on another node while a holder runs", topic))
 		default: // the member's own list must not be able to prevent its revocation

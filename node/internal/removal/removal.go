@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -39,6 +40,10 @@ type Result struct {
 	Rings    []string // that it was in, as TOPIC/RING, sorted
 	Voter    bool     // it was removed from the voters
 	Warnings []feature.Problem
+
+	Uncounted      bool     // it may have keys on topics that Topics lacks, which go too; the warnings name those
+	RevokedInvites []string // the IDs of the invites that it had used, and that are revoked with it
+	OpenInvites    []string // after a revocation: the IDs of the invites that still admit any machine that has their token
 }
 
 // Topic counts the keys of a removed member on one topic.
@@ -142,11 +147,35 @@ func (r *remover) checkAccess(ctx context.Context) error {
 		if r.Mode == Revoke && list.Authority(r.owner) {
 			r.Mode = KeepKeys
 		}
-		r.result.Changed = list.Member(r.owner) || r.Mode == DropKeys
+		onlyRetired := !list.Member(r.owner) && !list.Distrusted(r.owner)
+		if r.Mode == Revoke && onlyRetired { // its keys belong to their keepers by now
+			r.Mode = KeepKeys
+		}
+		r.result.Changed = list.Member(r.owner) || r.Mode == DropKeys || r.Mode == KeepKeys && onlyRetired
+		if r.Mode != Retire {
+			r.noteInvites(list)
+		}
 		_, err := list.Revoke(by, r.owner)
 		return nil, err
 	})
 	return err
+}
+
+// noteInvites records what the revocation does to the invites that are open.
+func (r *remover) noteInvites(list *gossipstate.Access) {
+	var revoked []gossipstate.Invite
+	if r.result.Changed {
+		revoked = list.InvitesUsedBy(r.owner)
+	}
+	for _, i := range list.Invites() {
+		switch {
+		case slices.Contains(revoked, i):
+			r.result.RevokedInvites = append(r.result.RevokedInvites, invite.ID(i.Key))
+		case i.Issuer == r.owner, i.Root == r.owner: // it ends with that authority
+		case i.Status(uint64(time.Now().UnixMilli())) == gossipstate.InviteOpen:
+			r.result.OpenInvites = append(r.result.OpenInvites, invite.ID(i.Key))
+		}
+	}
 }
 
 func checkNoAuthority(list *gossipstate.Access, owner gossipstate.ID) error {
@@ -208,6 +237,9 @@ func (r *remover) endMembership(list *gossipstate.Access, by gossipstate.ID) (ed
 	}
 	if r.Mode == KeepKeys {
 		edit = append(edit, list.Distrust(r.owner)...)
+	}
+	if r.Mode != Retire {
+		edit = append(edit, list.RevokeInvitesOf(r.owner)...)
 	}
 	if r.Mode == DropKeys || r.abandons {
 		edit = append(edit, list.DropKeys(r.owner)...)

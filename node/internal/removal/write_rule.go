@@ -37,12 +37,14 @@ type RuleOptions struct {
 
 // RuleResult is the result of ChangeRule.
 type RuleResult struct {
-	Changed  bool        // false if the rule was already as requested
-	Topics   []RuleTopic // those with affected keys, sorted
-	Warnings []feature.Problem
+	Changed   bool        // false if the rule was already as requested
+	Prefix    string      // of the rule, without a final *
+	Topics    []RuleTopic // those with affected keys, sorted
+	Uncounted bool        // more keys may be removed than Topics shows; the warnings say why
+	Warnings  []feature.Problem
 }
 
-// RuleTopic counts the shared keys of one topic that a change of a write rule affects.
+// RuleTopic counts the keys of one topic that a change of a write rule affects.
 type RuleTopic struct {
 	Topic    string
 	Kept     int // values that a permitted writer adopts
@@ -64,13 +66,23 @@ type ruleChanger struct {
 func (sv *Service) ChangeRule(ctx context.Context, change replica.RuleChange, o RuleOptions) (RuleResult, error) {
 	sv.removing.Lock() // otherwise the adopting writer could be removed meanwhile
 	defer sv.removing.Unlock()
-	var result RuleResult
-	_, err := sv.Replica.EditAccess(ctx, replica.AccessEdit(change.Edit).DryRun(&result.Changed))
+	list, err := sv.Replica.Access(ctx)
+	if err != nil {
+		return RuleResult{}, err
+	}
+	if change.Prefix, err = prefixOf(change, list.Rules); err != nil {
+		return RuleResult{}, err
+	}
+	result := RuleResult{Prefix: change.Prefix}
+	_, err = sv.Replica.EditAccess(ctx, replica.AccessEdit(change.Edit).DryRun(&result.Changed))
 	if err != nil || !result.Changed {
 		return result, err
 	}
+	if err := sv.checkUnderstood(ctx, change, list.Rules); err != nil {
+		return RuleResult{}, err
+	}
 	c := ruleChanger{Service: sv, step: stepRule, change: change}
-	if gossipstate.Shared("", change.Prefix) {
+	if change.CoversKeys() {
 		if err := c.predict(ctx, o.Force, &result); err != nil {
 			return RuleResult{}, err
 		}
@@ -136,7 +148,8 @@ func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResul
 	silent, down := c.unsurveyed()
 	obstacles := append(c.unadoptable(), silent...)
 	if len(obstacles) == 0 || force || c.change.DropKeys {
-		result.Warnings = append(obstacles, down...)
+		result.Warnings = slices.Concat(obstacles, down, c.unheld())
+		result.Uncounted = len(obstacles) > 0 || c.change.DropKeys && len(down) > 0
 		return nil
 	}
 	refusal := feature.NewError("cannot-keep-keys", nil, "the rule was not changed: "+obstacles[0].Detail,
@@ -189,12 +202,15 @@ func (c *ruleChanger) survey(ctx context.Context) error {
 
 // unadoptable describes the topics on which the permitted writers cannot take all keys.
 func (c *ruleChanger) unadoptable() (all []feature.Problem) {
-	grant := fmt.Sprintf("first run 'p2pnode access grant NODE --write %q' for another holder", c.change.Prefix)
+	grant := fmt.Sprintf("first run 'p2pnode access grant NODE %s' for another holder", feature.WriteFlags(c.change.Prefix))
 	for _, topic := range slices.Sorted(maps.Keys(c.topics)) {
 		if t := c.topics[topic]; t.Room < t.Pending {
+			where := replica.RuleScope(c.change.Prefix)
+			if c.change.Prefix != gossipstate.TopicRule(topic) {
+				where += " on topic " + topic
+			}
 			all = append(all, feature.Warn("keys-at-risk",
-				fmt.Sprintf("no permitted writer can adopt %d of the keys under %q on topic %s",
-					t.Pending-t.Room, c.change.Prefix, topic),
+				fmt.Sprintf("no permitted writer can adopt %d of the keys %s", t.Pending-t.Room, where),
 				"a writer must be running, hold the topic and have free quota; or "+grant))
 		}
 	}
@@ -206,7 +222,7 @@ func (c *ruleChanger) unsurveyed() (silent, down []feature.Problem) {
 	running := map[string]bool{}
 	for _, m := range c.members {
 		for _, topic := range m.Topics {
-			if _, answered := c.topics[topic]; !answered && topic != wire.Members {
+			if _, answered := c.topics[topic]; !answered && c.concerns(topic) {
 				running[topic] = running[topic] || feature.Running(m)
 			}
 		}
@@ -220,6 +236,24 @@ func (c *ruleChanger) unsurveyed() (silent, down []feature.Problem) {
 		}
 	}
 	return silent, down
+}
+
+// concerns reports whether the rule applies on topic.
+func (c *ruleChanger) concerns(topic string) bool {
+	if ruled, ofTopic := gossipstate.RuledTopic(c.change.Prefix); ofTopic {
+		return topic == ruled
+	}
+	return topic != wire.Members
+}
+
+// unheld warns if a grant names a topic that no member holds, because the name may be mistyped.
+func (c *ruleChanger) unheld() []feature.Problem {
+	topic, ofTopic := gossipstate.RuledTopic(c.change.Prefix)
+	holds := func(m replica.Member) bool { return slices.Contains(m.Topics, topic) }
+	if !ofTopic || c.change.Revoke || slices.ContainsFunc(c.members, holds) {
+		return nil
+	}
+	return []feature.Problem{feature.Warn("topic-unheld", "no member holds topic "+topic, "check its name with 'p2pnode topics ls'")}
 }
 
 func (c *ruleChanger) pending() (keys int) {
