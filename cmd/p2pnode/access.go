@@ -41,6 +41,7 @@ func (a *app) accessLsCommand() *cobra.Command {
 }
 
 func (a *app) showAccess(ctx context.Context, client *api.Client, list api.AccessList, full bool, now time.Time) error {
+	a.warnOfLiteralStars(list.Rules)
 	switch {
 	case a.json:
 		return a.writeJSON(list)
@@ -81,15 +82,19 @@ func (a *app) showAccess(ctx context.Context, client *api.Client, list api.Acces
 		case "forget":
 			row(r.Peer, "forgotten", r)
 		case "retired":
-			row(r.Peer, "retired", r)
+			if r.Revoked {
+				row(r.Peer, "revoked, keys kept", r)
+			} else {
+				row(r.Peer, "retired", r)
+			}
 		case "publish":
 			t.row("anyone", none, "reads topic "+cell(r.Topic, 32), called.of(ctx, r.By), age(r.Since.Time, now))
 		case "write":
 			for _, w := range r.Writers {
-				row(w, "writes "+cell(r.Prefix, 40)+"*", r)
+				row(w, ruleCell(r), r)
 			}
 			if len(r.Writers) == 0 {
-				t.row("nobody", none, "writes "+cell(r.Prefix, 40)+"*", called.of(ctx, r.By), age(r.Since.Time, now))
+				t.row("nobody", none, ruleCell(r), called.of(ctx, r.By), age(r.Since.Time, now))
 			}
 		}
 	}
@@ -110,6 +115,7 @@ func withReadOnly(kind string, readOnly bool) string {
 func (a *app) accessGrantCommand() *cobra.Command {
 	change := api.AccessChange{Do: "grant"}
 	var prefix string
+	var yes bool
 	c := &cobra.Command{
 		Use:   "grant PEER...",
 		Short: "Grant peers membership, authority or write access",
@@ -119,18 +125,26 @@ to a new node that has only a plain address, and takes no other flag than --dry-
 
 With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
 must already be a member. PEER adopts the values that other members wrote there, unless --drop-keys is given. If it
-cannot, nothing changes and the error says what to do.
+cannot, nothing changes and the error says what to do. 'menu/*' and 'menu/' are the same prefix.
+
+With --write '*' --topic, restrict a whole topic in the same way, including its events and the keys under ~/. Those keys of
+other members cannot be adopted, and are hidden.
 
 With --read-only, the other nodes ignore or refuse everything that the peer writes or asks of them. A peer that is already a
 member first hands over its shared keys, as with 'p2pnode access retire'. A grant without the flag makes it an ordinary member.
 
 With --authority, the peer's own access list also applies until the peer is revoked.
 
+If PEER was revoked, or keys would be removed, the command asks first, or needs --yes without a terminal.
+
 Several peers are granted in order, and the command stops at the first that fails.`,
 		Args: func(c *cobra.Command, args []string) error {
 			return exactArgs(slices.Repeat([]string{"PEER"}, max(1, len(args)))...)(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkRuleFlags(c, prefix, change.Topic); err != nil {
+				return err
+			}
 			if c.Flags().Changed("write") {
 				if change.Write = &prefix; change.Authority {
 					return usageError("--authority and --write are mutually exclusive")
@@ -153,10 +167,10 @@ Several peers are granted in order, and the command stops at the first that fail
 			case change.Authority:
 				what = "is an authority"
 			case change.Write != nil:
-				what = fmt.Sprintf("may write keys with prefix %q", prefix)
+				what = "may write"
 			}
 			for _, change.Peer = range args {
-				if err := a.changeAccess(c.Context(), change, what); err != nil {
+				if err := a.changeAccess(c.Context(), change, what, yes); err != nil {
 					return err
 				}
 			}
@@ -166,6 +180,8 @@ Several peers are granted in order, and the command stops at the first that fail
 	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
 	c.Flags().BoolVar(&change.ReadOnly, "read-only", false, "let the peer read everything and change nothing")
 	c.Flags().StringVar(&prefix, "write", "", "grant write access to the shared keys with this prefix, and deny it to peers without a grant")
+	ruleTopicFlag(c, &change.Topic)
+	yesFlag(c, &yes)
 	c.Flags().BoolVar(&change.DropKeys, "drop-keys", false, "with --write, remove the values that other members wrote")
 	c.Flags().BoolVar(&change.Force, "force", false, "with --write or --read-only, continue even if values cannot be adopted")
 	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
@@ -174,20 +190,22 @@ Several peers are granted in order, and the command stops at the first that fail
 
 func (a *app) accessForgetCommand() *cobra.Command {
 	change := api.AccessChange{Do: "forget"}
+	var yes bool
 	c := &cobra.Command{
 		Use:   "forget PEER",
 		Short: "Drop the state of a member that is dead or has left",
 		Long: `Drop the state of a member that is dead or has left. On an authority, this applies to every node. Without authorities it applies
 to this node only, and must be repeated on each node. The member returns when it restarts or is granted membership again.
 
-Shared keys that the member wrote last are removed with it, unless a node has adopted them. With --keep-keys, this node adopts
-them first; if it cannot adopt all of them, the member is not forgotten.`,
+Shared keys that the member wrote last are removed with it, unless a node has adopted them. The command then asks first, or
+needs --yes without a terminal. With --keep-keys, this node adopts them; if it cannot adopt all of them, the member is not forgotten.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			change.Peer = args[0]
-			return a.changeAccess(c.Context(), change, "is forgotten")
+			return a.changeAccess(c.Context(), change, "is forgotten", yes)
 		},
 	}
+	yesFlag(c, &yes)
 	c.Flags().BoolVar(&change.KeepKeys, "keep-keys", false, "adopt the member's shared keys first, so that they are kept")
 	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
 	return c
@@ -203,20 +221,18 @@ func nameAndID(name, id string) string {
 
 // accessEffects describes the effects of an access change: where it applied, and what happened to shared keys.
 func accessEffects(done api.AccessOutcome) (effects string) {
-	keys := func(n int) string {
-		if n == 1 {
-			return "1 shared key"
-		}
-		return fmt.Sprintf("%d shared keys", n)
+	removed := "shared key"
+	if done.Rule != nil && !gossipstate.Shared("", done.Rule.Prefix) { // the rule of a topic also hides owned keys
+		removed = "key"
 	}
 	if done.Local {
 		effects = " on this node only"
 	}
 	if done.KeysKept > 0 {
-		effects += "; " + keys(done.KeysKept) + " kept"
+		effects += "; " + count(done.KeysKept, "shared key") + " kept"
 	}
 	if done.KeysRemoved > 0 {
-		effects += "; " + keys(done.KeysRemoved) + " removed"
+		effects += "; " + count(done.KeysRemoved, removed) + " removed"
 	}
 	if done.KeysRevealed > 0 {
 		effects += "; " + count(done.KeysRevealed, "hidden value") + " visible again"
@@ -224,22 +240,37 @@ func accessEffects(done api.AccessOutcome) (effects string) {
 	return effects
 }
 
-// changeAccess asks the node to change its access list, and prints the result.
-func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
-	limit := requestTimeout
+func accessTimeout(change api.AccessChange) time.Duration {
 	if change.Write != nil || change.Do == "grant" {
-		limit = removalTimeout
+		return removalTimeout
 	}
-	return a.talk(ctx, limit, func(ctx context.Context, client *api.Client) error {
-		done, err := client.ChangeAccessOutcome(ctx, change)
-		if unknown := answerWithCode(err, node.CodeUnknownMember); unknown != nil && change.Do == "grant" && change.Write == nil {
-			unknown.Hint = "a node that is not a member yet is known only by its full peer ID: run 'p2pnode id' on it"
+	return requestTimeout
+}
+
+func requestAccessChange(ctx context.Context, client *api.Client, change api.AccessChange) (api.AccessOutcome, error) {
+	done, err := client.ChangeAccessOutcome(ctx, change)
+	if unknown := answerWithCode(err, node.CodeUnknownMember); unknown != nil && change.Do == "grant" && change.Write == nil {
+		unknown.Hint = "a node that is not a member yet is known only by its full peer ID: run 'p2pnode id' on it"
+	}
+	return done, err
+}
+
+// changeAccess asks the node to change its access list, and prints the result. what says what the peer then is or may do.
+// Unless yes is set, it first gets the user's consent to any risk.
+func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string, yes bool) (err error) {
+	var shown []api.Problem
+	if !yes {
+		if shown, err = a.consentToChange(ctx, change); err != nil {
+			return err
 		}
+	}
+	return a.talk(ctx, accessTimeout(change), func(ctx context.Context, client *api.Client) error {
+		done, err := requestAccessChange(ctx, client, change)
 		if err != nil {
 			return err
 		}
 		rule := cmp.Or(done.Rule, &api.RuleReport{})
-		a.warnOfRemoval(rule.Warnings, nil)
+		a.warnOfRemoval(rule.Warnings, shown)
 		if change.Do == "revoke" && !change.DryRun {
 			a.warnOfLocked(ctx, client)
 		}
@@ -261,7 +292,13 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		if done.Peer != "" {
 			who = nameAndID(done.Name, done.Peer)
 		} else {
-			what = fmt.Sprintf("may write keys with prefix %q", *change.Write)
+			what = "may write"
+		}
+		if change.Write != nil {
+			what += " " + ruleSubject(rule.Prefix)
+		}
+		if done.Former != nil {
+			what += "; it was " + formerText(done.Former)
 		}
 		if done.WasReadOnly {
 			what += " and no longer read-only"
@@ -279,20 +316,6 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		}
 		return nil
 	})
-}
-
-// warnOfLocked warns about shared keys that no peer may write, which happens when their last writer is revoked.
-func (a *app) warnOfLocked(ctx context.Context, node *api.Client) {
-	list, err := node.Access(ctx)
-	if err != nil {
-		return // the requested change has succeeded
-	}
-	for _, r := range list.Rules {
-		if r.Kind == "write" && len(r.Writers) == 0 {
-			a.warn(fmt.Sprintf("no peer may write keys with prefix %q", r.Prefix),
-				fmt.Sprintf("allow one peer with 'p2pnode access grant PEER --write %q', or all members with 'p2pnode access revoke --write %q'", r.Prefix, r.Prefix))
-		}
-	}
 }
 
 // warnIfNotAdmitted warns if the network has refused the node, whose answers then do not reflect the network.

@@ -162,9 +162,22 @@ func (a *app) showRefused(refused []api.RefusedPeer, now time.Time) error {
 		return nil
 	}
 	a.printf("\n")
-	t := a.table("REFUSED BY THIS NODE", "FROM", "ATTEMPTS", "LAST")
+	t := a.table("REFUSED BY THIS NODE", "FROM", "ATTEMPTS", "LAST", "FORMER MEMBER")
 	for _, p := range refused {
-		t.row(p.Peer, cell(p.Address, 60), fmt.Sprint(p.Attempts), age(p.Last.Time, now))
+		former := none
+		if p.Former != nil {
+			former = cell(firstOf(p.Former.Name, "name unknown"), 24) + ", " + formerText(p.Former)
+		}
+		t.row(p.Peer, cell(p.Address, 60), fmt.Sprint(p.Attempts), age(p.Last.Time, now), former)
 	}
 	return t.write()
+}
+
+// formerText says how and when a member was removed.
+func formerText(f *api.FormerMember) string {
+	how := "retired"
+	if f.Revoked {
+		how = "revoked"
+	}
+	return how + " at " + f.Removed.UTC().Format(time.RFC3339)
 }

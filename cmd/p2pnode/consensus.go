@@ -159,7 +159,7 @@ func (a *app) confirmedGroupCommand(c *cobra.Command, question, done string, act
 		}
 		return a.operateGroup(c.Context(), done, act)
 	}
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	yesFlag(c, &yes)
 	return c
 }
 

@@ -105,7 +105,7 @@ func (a *app) showRestored(r api.RestoreReport) {
 			a.endCounts([]namedCount{{t.Unfinished, "unfinished (submit again)"}, {t.RemovedJobs, "skipped (removed since)"}})
 		}
 		for _, prefix := range t.Allowed {
-			a.printf("    this node is now a writer of %q\n", prefix)
+			a.printf("    this node is now a writer of %s\n", ruleSubject(prefix))
 		}
 	}
 	if r.Access != nil {

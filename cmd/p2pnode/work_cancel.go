@@ -1,10 +1,7 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -43,20 +40,6 @@ func (a *app) workCancelCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	yesFlag(c, &yes)
 	return c
-}
-
-// confirm asks the user for confirmation. Without a terminal it returns an error that suggests --yes.
-func (a *app) confirm(question string) error {
-	if !isTerminal(a.in) || !isTerminal(a.err) {
-		return usageError("%s cannot ask for confirmation without a terminal: pass --yes", question)
-	}
-	fmt.Fprintf(a.err, "%s [y/N] ", question)
-	answer, _ := bufio.NewReader(a.in).ReadString('\n') // a read error counts as "no"
-	switch strings.ToLower(strings.TrimSpace(answer)) {
-	case "y", "yes":
-		return nil
-	}
-	return usageError("aborted; nothing was changed")
 }

@@ -11,7 +11,7 @@ const kindOf = (rule) => rule.kind === 'member' ? rule.role : rule.kind
 
 /** @param {AccessRule} rule */
 function subjectOf(rule) {
-  if (rule.kind === 'publish') return `topic ${rule.topic}`
+  if (rule.topic) return `topic ${rule.topic}`
   return rule.kind === 'write' ? `${rule.prefix}*` : state.names.get(rule.peer) || rule.name || shortID(rule.peer)
 }
 
