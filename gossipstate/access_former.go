@@ -51,6 +51,11 @@ func (a *Access) Former(owner ID) (f FormerMember, ok bool) {
 	return f, true
 }
 
+// LeaveOut records that owner was a member before the network became private, and must stay out. Its keys stay, as after Retire.
+func (a *Access) LeaveOut(owner ID, name string) []Mutation {
+	return append(a.Distrust(owner), a.put(keyOf(retiredPrefix, owner), []byte(name)))
+}
+
 // InvitesUsedBy returns the invites that owner has used and that have a use left, expired or not. The machine has their tokens,
 // so it could join again under a new identity.
 func (a *Access) InvitesUsedBy(owner ID) []Invite {

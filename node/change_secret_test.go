@@ -176,6 +176,13 @@ func TestChangeEndsEveryOldWayInAndDisturbsNoMember(t *testing.T) {
 			_, err := n.topic(t).Get(t.Context(), "k3", "")
 			require.ErrorIs(t, err, replica.ErrNotFound)
 		}
+		for _, s := range members {
+			for _, p := range s.gate.RefusedLately() {
+				if p.ID == contractor.info.ID {
+					require.True(t, p.Ended || p.Former.Revoked && p.Former.Name == "contractor", "no hint may advise to admit it")
+				}
+			}
+		}
 		newcomer := net.config(all[5].running)
 		if o.Private {
 			newcomer.Network.Invite = all[7].newInvite(t)

@@ -76,7 +76,7 @@ func (a *app) secretChangeCommand(c *cobra.Command, change api.SecretChange) *co
 	}
 	c.Flags().StringSliceVar(&change.Without, "without", nil, "leave out this member; may be repeated")
 	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	yesFlag(c, &yes)
 	return c
 }
 

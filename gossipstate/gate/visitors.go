@@ -43,6 +43,8 @@ type RefusedPeer struct {
 	Attempts int
 	// OtherSecret means that it has the secret or a link of another network. A grant does not admit it.
 	OtherSecret bool
+	// Ended means that it has an address or a link from before the secret was changed.
+	Ended bool
 	// Former is set if the access list records it as revoked or retired.
 	Former *gossipstate.FormerMember
 }
@@ -132,7 +134,7 @@ func (g *Gate) noteRefused(c network.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := RefusedPeer{ID: c.RemotePeer(), Addr: c.RemoteMultiaddr().String(), Last: time.Now(), Attempts: 1}
-	p.OtherSecret, p.Former = g.peers[p.ID].hasOtherSecret, former
+	p.OtherSecret, p.Ended, p.Former = g.peers[p.ID].hasOtherSecret, g.peers[p.ID].hasEnded, former
 	if i := slices.IndexFunc(g.refused, func(old RefusedPeer) bool { return old.ID == p.ID }); i >= 0 {
 		p.Attempts += g.refused[i].Attempts
 		g.refused = slices.Delete(g.refused, i, i+1)
@@ -164,6 +166,8 @@ func (g *Gate) advice(c network.Conn, former *gossipstate.FormerMember) string {
 		return former.String() + "; it stays out, and needs no action"
 	case former != nil:
 		return former.String() + "; stop it, or to admit it again, run on an authority: " + grant
+	case g.record(c.RemotePeer()).hasEnded:
+		return "its address or link has ended with a change of the secret; it stays out, and needs no action"
 	case g.record(c.RemotePeer()).hasOtherSecret:
 		return OtherSecretHint
 	case !g.Private():

@@ -77,7 +77,7 @@ func (r *Replica) ChangeSecret(ctx context.Context, o ChangeOptions) (result Cha
 	var change *gate.Change
 	stopped := r.do(ctx, func(t *loop) {
 		if result, change, err = t.planChange(secret, &o); err == nil && change != nil && o.Private && !o.DryRun {
-			err = t.listMembers(change, actorOf(ctx))
+			err = t.listMembers(change, result.LeftOut, actorOf(ctx))
 		}
 	})
 	if err := errors.Join(stopped, err); err != nil || change == nil || o.DryRun {
@@ -239,8 +239,11 @@ func (t *loop) checkStaying(members []ChangeMember) error {
 	return nil
 }
 
+// maxListedLeftOut bounds the members that the first access list records as revoked. Guess.
+const maxListedLeftOut = 64
+
 // listMembers writes the first access list. That precedes the change, so that a crash cannot leave an authority without a list.
-func (t *loop) listMembers(c *gate.Change, actor string) error {
+func (t *loop) listMembers(c *gate.Change, leftOut []ChangeMember, actor string) error {
 	members := t.view.Members().State
 	list := members.Access([]gossipstate.ID{t.r.self})
 	edit := append(list.Agree(members, t.r.self), list.KeepOpenKeys())
@@ -249,6 +252,10 @@ func (t *loop) listMembers(c *gate.Change, actor string) error {
 			retirement, _ := list.Retire(t.r.self, rule.Owner, rule.Name) // no authority outranks this node
 			edit = overlay(edit, retirement)
 		}
+	}
+	for _, m := range leftOut[max(0, len(leftOut)-maxListedLeftOut):] {
+		owner, _ := OwnerOf(m.ID) // it was a member
+		edit = overlay(edit, list.LeaveOut(owner, m.Name))
 	}
 	for p := range c.Stay {
 		if owner, err := OwnerOf(p); err == nil && !list.Member(owner) {

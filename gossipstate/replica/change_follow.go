@@ -100,6 +100,7 @@ const setAsideBytes = 16 << 20
 // asideValue is a value in the format of 'consul kv export', which keeps any bytes.
 type asideValue struct {
 	Key   string `json:"key"`
+	Flags int    `json:"flags"`
 	Value []byte `json:"value"`
 }
 
@@ -110,7 +111,7 @@ func (t *loop) setAside(aside lifetime.SetAside, now time.Time) {
 		var values []asideValue
 		for size := 0; len(records) > 0 && size < setAsideBytes && len(values) < MaxTxnKeys/2; records = records[1:] {
 			e := records[0].Entry
-			values, size = append(values, asideValue{e.Key, append([]byte{}, e.Value...)}), size+e.Size()
+			values, size = append(values, asideValue{Key: e.Key, Value: append([]byte{}, e.Value...)}), size+e.Size()
 		}
 		log := t.r.log.With("topic", aside.Topic, "keys", len(values))
 		if t.r.cfg.Store == nil {
