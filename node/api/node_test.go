@@ -391,7 +391,8 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/v1/consensus": {"get"}, "/v1/consensus/voters/{peer}": {"put", "delete"}, "/v1/consensus/reset": {"post"}, "/v1/consensus/recover": {"post"},
 		"/v1/access": {"get", "post"}, "/v1/stop": {"post"}, "/v1/proof/{key}": {"get"}, "/v1/export": {"get"}, "/v1/import": {"post"},
 		"/v1/link": {"get"}, "/v1/config": {"get"}, "/v1/backup": {"get"}, "/v1/restore": {"post"},
-		"/v1/access/log": {"get"}, "/v1/access/remove": {"post"}, "/v1/access/invites": {"post"}, "/v1/access/invites/{id}": {"delete"},
+		"/v1/access/log": {"get"}, "/v1/access/remove": {"post"}, "/v1/access/secret": {"post"},
+		"/v1/access/invites": {"post"}, "/v1/access/invites/{id}": {"delete"},
 	} {
 		for _, method := range methods {
 			op := paths[path].(map[string]any)[method].(map[string]any)
