@@ -27,7 +27,7 @@ const maxIdentifying = 16
 
 // Identify finds the peers at addrs, the addresses of an entry without ID from ParseSeeds. It resolves names, tries every resulting
 // address, and calls found for each peer that answers, which may be h itself, with the address that answered in front. The calls
-// are concurrent, and Identify returns after the last one. It does not connect: a peer proves its ID only when it is dialled. If no
+// are concurrent, and Identify returns after the last one. It does not connect: see DialFound. If no
 // peer answers, the error is a *DialError.
 func Identify(ctx context.Context, h host.Host, addrs []ma.Multiaddr, found func(peer.AddrInfo)) error {
 	started := time.Now()
@@ -45,7 +45,8 @@ func Identify(ctx context.Context, h host.Host, addrs []ma.Multiaddr, found func
 // endpoint is one IP address and port of a name, with an address for each transport. Its ID is "" until it is known.
 type endpoint struct {
 	peer.AddrInfo
-	key string // the same in every lookup
+	key      string // the same in every lookup
+	answered bool   // the ID is from a handshake at the first address
 }
 
 // endpoints groups the resolved addresses by IP address and port. Those from a dnsaddr record may come with a peer ID.
@@ -93,6 +94,7 @@ func visit(ctx context.Context, h host.Host, endpoints iter.Seq[endpoint], meet 
 			var errs []error
 			if e.ID == "" {
 				e.AddrInfo, errs = identify(ctx, h, e.Addrs)
+				e.answered = true
 			}
 			if e.ID != "" {
 				errs = slices.Repeat([]error{meet(e)}, len(e.Addrs))
@@ -116,7 +118,7 @@ func visit(ctx context.Context, h host.Host, endpoints iter.Seq[endpoint], meet 
 // identify dials the addresses of one endpoint concurrently. It returns the first peer that answers, with the address at which it did
 // in front. If none does, the ID is "" and errs has the error of each address.
 func identify(ctx context.Context, h host.Host, addrs []ma.Multiaddr) (info peer.AddrInfo, errs []error) {
-	ctx, cancel := context.WithCancel(ctx)
+	racing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	listening, _ := h.Network().InterfaceListenAddresses() // after an error, the handshake reveals an own address
 	ids, errs := make([]peer.ID, len(addrs)), make([]error, len(addrs))
@@ -128,7 +130,7 @@ func identify(ctx context.Context, h host.Host, addrs []ma.Multiaddr) (info peer
 			continue
 		}
 		dials.Go(func() {
-			if ids[i], errs[i] = presentedID(ctx, h, addr); errs[i] == nil {
+			if ids[i], errs[i] = presentedID(racing, h, addr); errs[i] == nil {
 				cancel()
 			}
 		})
@@ -143,7 +145,10 @@ func identify(ctx context.Context, h host.Host, addrs []ma.Multiaddr) (info peer
 	}
 	addrs = slices.Clone(addrs)
 	addrs[0], addrs[answered] = addrs[answered], addrs[0]
-	return peer.AddrInfo{ID: ids[answered], Addrs: addrs}, nil
+	if info = (peer.AddrInfo{ID: ids[answered], Addrs: addrs}); info.ID == h.ID() && own < 0 {
+		info.ID = lookBeyondSelf(ctx, h, info)
+	}
+	return info, nil
 }
 
 // presentedID returns the peer ID that the listener at addr presents in the security handshake. libp2p dials only known peers, so it

@@ -119,8 +119,7 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 	if gated, ok := d.host.(GatedHost); ok {
 		gated.Introduce(e.ID)
 	}
-	redial.ClearBackoff(d.host, e.ID)
-	if err := d.host.Connect(ctx, e.AddrInfo); err != nil {
+	if err := d.connect(ctx, t, e); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -136,6 +135,18 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 	}
 	t.connected, t.failures, t.name.first = true, nil, false // State must not wait for the name's silent addresses
 	return nil
+}
+
+func (d *Dialer) connect(ctx context.Context, t *target, e endpoint) error {
+	connect := func(info peer.AddrInfo) error { return d.host.Connect(ctx, info) }
+	if !e.answered {
+		redial.ClearBackoff(d.host, e.ID)
+		return connect(e.AddrInfo)
+	}
+	t.mu.Lock()
+	t.name.first = false // there is another peer, even if it cannot be reached now
+	t.mu.Unlock()
+	return DialFound(d.host, e.AddrInfo, connect)
 }
 
 // rescanAfter returns a channel that fires when the connected target t is due for another scan, after the given number of them. The

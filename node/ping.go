@@ -49,7 +49,10 @@ func (n *Node) ConnectAt(ctx context.Context, addr string, found peer.AddrInfo) 
 		return err
 	}
 	n.gate.Introduce(found.ID)
-	return n.connectToMember(ctx, found)
+	if seed, _ := bootstrap.ParseSeed(addr); seed.ID != "" {
+		return n.connectToMember(ctx, found)
+	}
+	return bootstrap.DialFound(n.bare, found, func(at peer.AddrInfo) error { return n.connectToMember(ctx, at) })
 }
 
 // Dial is Connect without joining the peer. Either side closes the connection after a few seconds, unless both are members.

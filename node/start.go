@@ -80,20 +80,27 @@ func (n *Node) Join(ctx context.Context, seeds ...string) error {
 			cancel()
 		}
 	}
-	join := func(seed peer.AddrInfo) {
+	join := func(seed peer.AddrInfo) error {
+		n.gate.Introduce(seed.ID)
+		return n.joinThrough(attempts, seed)
+	}
+	joinFound := func(seed peer.AddrInfo) {
 		if seed.ID != n.info.ID {
-			n.gate.Introduce(seed.ID)
-			report(n.joinThrough(attempts, seed))
+			report(bootstrap.DialFound(n.bare, seed, join))
 		}
 	}
 	var wg sync.WaitGroup
 	for _, info := range infos {
 		wg.Go(func() {
 			n.privateDials.PermitResolved(attempts, info.Addrs...)
-			if info.ID != "" {
-				join(info)
-			} else if err := bootstrap.Identify(attempts, n.host, info.Addrs, join); err != nil {
-				report(NewError(CodePeerUnreachable, err, err.Error(), ""))
+			switch info.ID {
+			case n.info.ID:
+			case "":
+				if err := bootstrap.Identify(attempts, n.host, info.Addrs, joinFound); err != nil {
+					report(NewError(CodePeerUnreachable, err, err.Error(), ""))
+				}
+			default:
+				report(join(info))
 			}
 		})
 	}

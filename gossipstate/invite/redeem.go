@@ -94,7 +94,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 	defer cancel()
 	var mu sync.Mutex
 	result := t.unreachable()
-	ask := func(p peer.AddrInfo, listed []multiaddr.Multiaddr) {
+	ask := func(p peer.AddrInfo, listed []multiaddr.Multiaddr) error {
 		// Identify keeps addresses with this lifetime, so a follower can still learn the name and redial it.
 		h.Peerstore().AddAddrs(p.ID, multiaddr.FilterAddrs(listed, madns.Matches), peerstore.AddressTTL)
 		answer, err := t.ask(ctx, h, p, r)
@@ -105,6 +105,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 				cancel()
 			}
 		}
+		return err
 	}
 	var wg sync.WaitGroup
 	for i, p := range t.Peers {
@@ -112,9 +113,11 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 			switch {
 			case !wait.Sleep(ctx, time.Duration(i)*stagger):
 			case p.ID != "":
-				ask(p, p.Addrs)
-			default: // a failure leaves the result as it is
-				_ = bootstrap.Identify(ctx, h, p.Addrs, func(found peer.AddrInfo) { ask(found, p.Addrs) })
+				_ = ask(p, p.Addrs) // a failure leaves the result as it is
+			default:
+				_ = bootstrap.Identify(ctx, h, p.Addrs, func(found peer.AddrInfo) {
+					_ = bootstrap.DialFound(h, found, func(at peer.AddrInfo) error { return ask(at, p.Addrs) })
+				})
 			}
 		})
 	}
