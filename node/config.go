@@ -144,7 +144,8 @@ type NetworkConfig struct {
 
 	// Relay controls whether peers can reach this node through circuit relays. auto uses relays unless the node is known to be
 	// directly reachable; only uses them from the start, for a node that is known to be unreachable; off neither accepts nor dials
-	// relayed connections. Profile local requires off.
+	// relayed connections. With auto, a node with a public address also relays for the other members, within limits, unless the network
+	// is open. Profile local requires off.
 	Relay string `toml:"relay" choices:"auto,only,off" default:"auto" local:"off" flag:"relay" help:"whether peers may reach this node through relays"`
 
 	// RelayService makes this node relay connections between members, with no limit on duration or bytes. Enable it on a node that

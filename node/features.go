@@ -56,6 +56,7 @@ func (n *Node) makeFeatures() {
 		catalog.Readiness(n.services, n.cfg.servesCatalog()),
 		{Run: n.describe, Report: n.reportAddress},
 		{Run: n.openHost},
+		{Run: n.relayWhilePublic},
 		{Run: n.followRecords},
 		{Run: n.followDepartures},
 		{Run: n.followRoles},

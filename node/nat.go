@@ -8,9 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -62,20 +64,84 @@ const (
 	identifyTimeout = 5 * time.Second
 )
 
-// serveRelay starts a circuit relay. Its connections are unlimited, because gossipsub does not use limited ones. The
-// gate applies the limits of readers.
+// serveRelay starts the relay of network.relay_service. Its connections are unlimited, because gossipsub does not use limited
+// ones. The gate applies the limits of readers.
 func (n *Node) serveRelay() error {
+	service, err := n.newRelay(nil, n.cfg.Network.MaxPeers, relayAccess{n})
+	if err == nil {
+		n.closeRelay = service.Close
+	}
+	return err
+}
+
+func (n *Node) newRelay(limit *relay.RelayLimit, reservations int, access relay.ACLFilter) (*relay.Relay, error) {
 	resources := relay.DefaultResources()
-	resources.Limit = nil
-	resources.MaxReservations = n.cfg.Network.MaxPeers
+	resources.Limit, resources.MaxReservations = limit, reservations
 	resources.MaxReservationsPerIP, resources.MaxReservationsPerASN = relayReservationsPerIP, relayReservationsPerIP
 	resources.MaxCircuits = p2phost.RelayCircuits
-	service, err := relay.New(n.host, relay.WithResources(resources), relay.WithACL(relayAccess{n}))
+	service, err := relay.New(n.host, relay.WithResources(resources), relay.WithACL(access))
 	if err != nil {
-		return fmt.Errorf("relay service: %w", err)
+		return nil, fmt.Errorf("relay service: %w", err)
 	}
-	n.closeRelay = service.Close
+	return service, nil
+}
+
+// The limits of each connection through a member without network.relay_service. They are ample for queries and hole punching, and keep
+// gossipsub off that member's link. Guesses.
+const (
+	memberRelayDuration = 10 * time.Minute
+	memberRelayBytes    = 16 << 20 // in each direction
+)
+
+// relayWhilePublic relays for the other members whenever this node has a public address.
+func (n *Node) relayWhilePublic(ctx context.Context) error {
+	if c := &n.cfg.Network; n.nat == nil || c.RelayService || c.Relay != RelayAuto || n.gate.Linked() {
+		return nil
+	}
+	changes, err := n.bare.EventBus().Subscribe([]any{new(event.EvtLocalAddressesUpdated), new(event.EvtLocalReachabilityChanged)})
+	if err != nil {
+		return err
+	}
+	defer changes.Close()
+	await := func(public bool) (ok bool) {
+		for (n.hasPublicAddress() && !n.isOpen()) != public {
+			select {
+			case <-changes.Out():
+			case <-ctx.Done():
+				return false
+			}
+		}
+		return true
+	}
+	for await(true) {
+		// Half of the peers, so that the reservations leave room for new nodes.
+		limit := &relay.RelayLimit{Duration: memberRelayDuration, Data: memberRelayBytes}
+		service, err := n.newRelay(limit, n.cfg.Network.MaxPeers/2, memberRelayAccess{n})
+		if err != nil {
+			return err
+		}
+		await(false)
+		if err := service.Close(); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+func (n *Node) hasPublicAddress() bool {
+	isPublic := func(addr multiaddr.Multiaddr) bool { return addrs.Direct(addr) && manet.IsPublicAddr(addr) }
+	return n.nat.Reachability().Status != nat.Private && slices.ContainsFunc(n.bare.Addrs(), isPublic)
+}
+
+// memberRelayAccess connects only members to each other, and none in an open network, where anyone is a member.
+type memberRelayAccess struct{ n *Node }
+
+func (m memberRelayAccess) AllowReserve(p peer.ID, _ multiaddr.Multiaddr) bool {
+	return !m.n.isOpen() && m.n.isMember(p)
+}
+
+func (m memberRelayAccess) AllowConnect(from peer.ID, addr multiaddr.Multiaddr, to peer.ID) bool {
+	return m.n.gate.Admits(from) && m.AllowReserve(to, addr)
 }
 
 // relayAccess lets only members be reached through the relay service, and only by peers that may read from them.

@@ -47,6 +47,7 @@ const (
 	staticRelay   relayKind = iota
 	publicMember            // a member with a public address
 	privateMember           // a member that only its own network reaches
+	limitedMember           // a connected member without the tag relay, which limits connections
 	foreignRelay            // any other connected relay; it limits connections, and gossipsub does not use limited ones
 )
 
@@ -145,7 +146,7 @@ func (k *relayKeeper) candidates(ctx context.Context) (all []Relay) {
 		}
 		info := peer.AddrInfo{ID: id, Addrs: []multiaddr.Multiaddr{conns[0].RemoteMultiaddr()}}
 		if addrs.SupportsNetwork(k.host, id, k.cfg.Network) {
-			members = append(members, info)
+			all = append(all, Relay{AddrInfo: info, kind: limitedMember})
 		} else {
 			all = append(all, Relay{AddrInfo: info, kind: foreignRelay})
 		}
@@ -164,16 +165,32 @@ func (k *relayKeeper) candidates(ctx context.Context) (all []Relay) {
 
 // forget drops the relays that are no longer candidates. The caller must hold mu.
 func (k *relayKeeper) forget(candidates []Relay) {
+	hasUnlimited := false
 	for id, r := range k.relays {
+		if i := slices.IndexFunc(candidates, func(c Relay) bool { return c.ID == id }); i >= 0 && r.kind != staticRelay {
+			r.kind = min(r.kind, candidates[i].kind) // a member's tag may arrive after the reservation
+			k.relays[id] = r
+		}
+		hasUnlimited = hasUnlimited || r.kind == publicMember && r.Err == nil
+	}
+	for id, r := range k.relays {
+		isSpare := hasUnlimited && r.kind == limitedMember // peers would use it in place of the better one
 		switch {
+		case isSpare:
+			k.drop(id)
 		case r.kind == staticRelay, includes(candidates, id):
 		case r.Err == nil && k.needed.Load(): // its connection has ended, so try once to restore it
 		default:
-			delete(k.relays, id)
-			k.host.ConnManager().Unprotect(id, relayTag)
-			k.publish()
+			k.drop(id)
 		}
 	}
+}
+
+// drop stops advertising a relay. The caller must hold mu.
+func (k *relayKeeper) drop(id peer.ID) {
+	delete(k.relays, id)
+	k.host.ConnManager().Unprotect(id, relayTag)
+	k.publish()
 }
 
 func includes(relays []Relay, id peer.ID) bool {
@@ -202,7 +219,8 @@ func planRequests(known map[peer.ID]Relay, candidates []Relay, now time.Time) (a
 		switch {
 		case includes(ask, c.ID), now.Before(last.due):
 		case taken[c.kind] >= relaysWanted:
-		case c.kind == foreignRelay && taken[staticRelay]+taken[publicMember] > 0:
+		case c.kind >= limitedMember && taken[staticRelay]+taken[publicMember] > 0:
+		case c.kind == foreignRelay && taken[limitedMember] > 0:
 		default:
 			c.Err, c.backoff = ErrRelayPending, last.backoff
 			if !tried {

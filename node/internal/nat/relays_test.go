@@ -28,6 +28,8 @@ func TestPlanChoosesWhichRelaysToAskForReservations(t *testing.T) {
 		"a non-member is the last resort":      {[]Relay{failed(a), failed(static)}, []Relay{a, foreign}, "f"},
 		"a static relay replaces non-members":  {[]Relay{held(static)}, []Relay{foreign}, ""},
 		"limited relays leave room":            {[]Relay{held(static), held(foreign)}, []Relay{a, b}, "ab"},
+		"a member with limits precedes others": {nil, []Relay{relay("l", limitedMember), foreign}, "l"},
+		"one without limits replaces it":       {[]Relay{held(a)}, []Relay{relay("l", limitedMember)}, ""},
 		"a reservation is renewed":             {[]Relay{due(a)}, []Relay{a}, "a"},
 		"a static relay is retried regardless": {[]Relay{held(a), held(b), due(failed(c)), due(failed(static))}, []Relay{c}, "s"},
 	} {
