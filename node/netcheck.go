@@ -17,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
@@ -91,12 +92,47 @@ type PeerCheck = netcheck.PeerCheck
 // the node has already observed. If about is not empty, it tests the path to that peer in both directions instead. It takes
 // about 7 s if an address does not respond, and 5 s longer if a peer is rate-limiting dial-back requests.
 func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
+	return n.netcheck(ctx, about, n.connectToMember)
+}
+
+// NetcheckAt is Netcheck for the peer that PeerAt has found at addr. If addr has the secret of another network, that lets the peer
+// dial this node back. This node does not join that network.
+func (n *Node) NetcheckAt(ctx context.Context, addr string, about peer.ID) (Netcheck, error) {
+	_, text := bootstrap.CutSecret(addr)
+	if text == "" {
+		return n.Netcheck(ctx, about)
+	}
+	secret, err := gate.ParseSecret(text)
+	if err != nil {
+		return Netcheck{}, NewError(CodeValidation, err, err.Error(), "")
+	}
+	if n.gate.IsSecret(secret) || n.isKnownMember(ctx, about) {
+		return n.Netcheck(ctx, about)
+	}
+	defer n.Disconnect(about) //nolint:errcheck // either side would otherwise keep the connection
+	return n.netcheck(ctx, about, func(ctx context.Context, info peer.AddrInfo) error {
+		if err := n.Dial(ctx, info); err != nil {
+			return err
+		}
+		if err := n.gate.Visit(ctx, about, secret); err != nil {
+			return fmt.Errorf("the peer has not accepted the secret in its address: %w", err)
+		}
+		return nil
+	})
+}
+
+func (n *Node) isKnownMember(ctx context.Context, p peer.ID) bool {
+	_, err := n.replica.Story(ctx, p)
+	return err == nil && n.gate.Admits(p)
+}
+
+func (n *Node) netcheck(ctx context.Context, about peer.ID, connect func(context.Context, peer.AddrInfo) error) (Netcheck, error) {
 	checker := netcheck.Checker{
 		Host: n.host, Gater: n.gater, NAT: n.nat, Interfaces: n.interfaces, Failures: &n.failures, Filter: n.networkFilter, Dialback: n.dialback,
 		Bootstrap:  slices.Concat(n.bootstrap.Addrs(), n.admission.PendingAddrs()),
 		Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
 		Local:      n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
-		NoHolePunching: !n.cfg.Network.HolePunching, Connect: n.connectToMember, AccessProblems: n.currentAccessProblems,
+		NoHolePunching: !n.cfg.Network.HolePunching, Connect: connect, AccessProblems: n.currentAccessProblems,
 	}
 	c, err := checker.Run(ctx, about)
 	if err != nil {

@@ -114,3 +114,23 @@ func TestDialbackRefusesDNSNameOfAPrivateAddress(t *testing.T) {
 	require.Equal(t, told, w.Dials[0].Addr)
 	require.Contains(t, w.Dials[0].Why, "does not allow")
 }
+
+func TestNetcheckUsesTheSecretOfAnAddressWithoutJoining(t *testing.T) {
+	t.Parallel()
+	cfg := localConfig(t, "member")
+	cfg.Network.Secret = passphrase
+	member := start(t, cfg)
+	cfg = localConfig(t, "other")
+	cfg.Profile = ProfileLAN // which does not trust loopback
+	other := start(t, cfg)
+	member.set(t, "tea", "3")
+	check := func(addr string) string {
+		require.NoError(t, other.Dial(deadline(t), member.addrInfo()))
+		c, err := other.NetcheckAt(deadline(t), addr, member.info.ID)
+		require.NoError(t, err)
+		return c.Verdict
+	}
+	require.Equal(t, "each side can connect to the other", check(member.address()))
+	require.False(t, member.gate.Admits(other.info.ID) || other.gate.HasSecret())
+	require.NotContains(t, check(member.plainAddress()), "cannot connect")
+}

@@ -16,6 +16,7 @@ import (
 
 func (a *app) idCommand() *cobra.Command {
 	var addrs, withoutSecret bool
+	var given []string
 	c := &cobra.Command{
 		Use:   "id",
 		Short: "Show the node's peer ID",
@@ -26,10 +27,12 @@ private, or the node is open or listens only on loopback, each ends with the net
 and write, so pass it on as you would a password. To let a peer only read, give it a link from 'p2pnode link'.
 
 An address with a secret is no multiaddr, and other programs refuse it. With --plain, show multiaddrs without the secret, for DNS
-records, monitoring and libp2p tools.`,
+records, monitoring and libp2p tools.
+
+A cloud machine often knows only its private address. Give the public one with --addr.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			addrs = addrs || withoutSecret
+			addrs = addrs || withoutSecret || len(given) > 0
 			// If the user named an API, query it: that node's files may not be on this machine.
 			if addrs || a.namedAPI() != "" {
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -40,6 +43,13 @@ records, monitoring and libp2p tools.`,
 					info, err := get(ctx)
 					if err != nil {
 						return err
+					}
+					if len(given) > 0 {
+						if info.Addrs, err = replaceAddrs(info, given); err != nil {
+							return err
+						}
+					} else if seeds, _ := bootstrap.ParseSeeds(info.Addrs); addrs {
+						a.noteIfPrivate(seeds)
 					}
 					return a.showID(info, addrs)
 				})
@@ -65,6 +75,7 @@ records, monitoring and libp2p tools.`,
 	}
 	c.Flags().BoolVar(&addrs, "addrs", false, "show the addresses that other nodes can bootstrap from")
 	c.Flags().BoolVar(&withoutSecret, "plain", false, "show the addresses as multiaddrs, without the network's secret")
+	c.Flags().StringArrayVar(&given, "addr", nil, "HOST:PORT of this node to show instead of the detected addresses (repeatable)")
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 
 func (a *app) linkCommand() *cobra.Command {
 	var shown string
+	var given []string
 	c := &cobra.Command{
 		Use:   "link [TOPIC]",
 		Short: "Print the link with which a peer can subscribe to a topic",
@@ -42,17 +43,46 @@ With --show, print what a link holds, and what following it would make this node
 				if err != nil {
 					return err
 				}
+				if len(given) > 0 {
+					if link, err = linkThrough(ctx, node, link, given); err != nil {
+						return err
+					}
+				}
 				a.warnOf(link.Warning)
 				if a.json {
 					return a.writeJSON(link)
 				}
 				a.showLink(link.Link)
+				if parsed, _ := invite.ParseLink(link.Link); len(given) == 0 && link.Warning == nil {
+					a.noteIfPrivate(parsed.Peers)
+				}
 				return nil
 			})
 		},
 	}
 	c.Flags().StringVar(&shown, "show", "", "print what this `LINK` holds; @FILE reads it from a file")
+	c.Flags().StringArrayVar(&given, "addr", nil, "HOST:PORT of this node, or multiaddr of a member, to use instead of the detected addresses (repeatable)")
 	return c
+}
+
+// linkThrough returns link with the given addresses in place of its own.
+func linkThrough(ctx context.Context, client *api.Client, link api.Link, given []string) (api.Link, error) {
+	info, err := client.Node(ctx)
+	if err != nil {
+		return link, err
+	}
+	parsed, err := invite.ParseLink(link.Link)
+	if err != nil {
+		return link, err
+	}
+	if parsed.Peers, err = givenPeers(given, info.ID); err != nil {
+		return link, err
+	}
+	if isComplete := parsed.Key != nil || len(parsed.Authorities) > 0; isComplete {
+		link.Warning = nil // it was about the addresses
+	}
+	link.Link = parsed.String()
+	return link, nil
 }
 
 // showLink prints a link on a line of its own, and notes where it leads.

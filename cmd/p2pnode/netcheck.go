@@ -27,6 +27,7 @@ func (a *app) netcheckCommand() *cobra.Command {
 		Short: "Diagnose connectivity to and from this node",
 		Long: `Diagnose connectivity in both directions. The node dials its bootstrap peers and asks up to three peers to dial it back. The
 report ends with a verdict and a suggested fix. With --peer, test the path to one peer from both sides.
+That peer takes part if it is a member, or if you give its address with the secret. This node does not join it.
 
 If no node is running, the command starts a temporary host with the node's configuration and any settings given as flags.
 The exit code is 5 if no peer can connect to the node, even through a relay. 'p2pnode errors' explains the code of each cause.`,
@@ -96,11 +97,12 @@ func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about stri
 	}
 	var info *peer.AddrInfo
 	if about != "" {
-		parsed, err := bootstrap.Parse(about)
+		addr, secret := bootstrap.CutSecret(about)
+		parsed, err := bootstrap.Parse(addr)
 		if err != nil {
-			return node.Netcheck{}, usageError("--peer %q: without a running node it must be a multiaddr that ends in /p2p/PEER-ID", about)
+			return node.Netcheck{}, usageError("--peer %q: without a running node it must be a multiaddr that ends in /p2p/PEER-ID", addr)
 		}
-		info = &parsed
+		info, cfg.Network.Secret = &parsed, firstOf(secret, cfg.Network.Secret) // the temporary host stores no secret
 	}
 	found, err := node.NetcheckWithout(ctx, cfg, node.Options{Version: readVersion().Version}, info)
 	if locked := (*node.Error)(nil); errors.As(err, &locked) && locked.Code == node.CodeDataDirLocked {

@@ -11,7 +11,7 @@ import (
 )
 
 // fileArgument matches the usage line of a command whose only argument is a file.
-var fileArgument = regexp.MustCompile(`^\S+ \[?FILE(\|-)?\]?$`)
+var fileArgument = regexp.MustCompile(`^\S+ \[?@?FILE(\|-)?\]?$`)
 
 // addSpellings works on c and every command below it.
 func addSpellings(c *cobra.Command) {
@@ -45,12 +45,15 @@ func addFlagAlias(f *pflag.FlagSet, name, target, prefix string) {
 
 // acceptFileFlag lets --file stand for the argument of c.
 func acceptFileFlag(c *cobra.Command) {
-	var file string
+	var file, prefix string
+	if strings.Contains(c.Use, "@FILE") {
+		prefix = "@"
+	}
 	c.Flags().Var((*nonEmpty)(&file), "file", "the same as the argument FILE")
 	withFile := func(next func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 		return func(c *cobra.Command, args []string) error {
 			if file != "" {
-				args = append([]string{file}, args...)
+				args = append([]string{prefix + file}, args...)
 			}
 			return next(c, args)
 		}

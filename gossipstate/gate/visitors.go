@@ -116,6 +116,9 @@ func (g *Gate) noteRefused(c network.Conn) {
 	if !g.knowsMembers() || !g.triesToJoin(c) || g.Linked() || g.isFollowing() {
 		return
 	}
+	if g.conn(c).visits {
+		return
+	}
 	if g.mayTell(g.Change(), c.RemotePeer()) {
 		return // it follows the change, or has made a rival one
 	}

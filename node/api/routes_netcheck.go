@@ -28,7 +28,7 @@ func (s *Server) registerNetcheck(api huma.API) {
 }
 
 type netcheckInput struct {
-	Peer string `query:"peer" maxLength:"128" doc:"test the path to this peer from both sides: peer ID, node name or unique ID suffix"`
+	Peer string `query:"peer" maxLength:"1024" doc:"test the path to this peer from both sides: peer ID, node name, unique ID suffix or address"`
 }
 
 func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[node.Netcheck], error) {
@@ -47,7 +47,7 @@ func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[no
 			return nil, itself()
 		}
 	}
-	found, err := s.node.Netcheck(ctx, about)
+	found, err := s.node.NetcheckAt(ctx, in.Peer, about)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

@@ -231,8 +231,14 @@ func (c *Report) peerVerdict() (status, text string) {
 		return feature.CheckOK, "each side can connect to the other"
 	case out && untried >= 0:
 		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.DialbackPeers[untried].Why
+	case out && len(c.DialbackPeers) == 0:
+		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.unasked
+	case out && len(c.DialbackPeers[0].Dials) == 0:
+		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: the peer has no address to dial"
 	case out:
 		return feature.CheckOK, "this node can connect to the peer, but the peer cannot connect to this node"
+	case in && len(c.Dials) == 0:
+		return feature.CheckOK, "the peer can connect to this node; the reverse direction was not tested: this node has no address to dial"
 	case in:
 		return feature.CheckOK, "the peer can connect to this node, but this node cannot connect to the peer"
 	case c.isolated() && c.Peer.Path != "":
@@ -243,6 +249,8 @@ func (c *Report) peerVerdict() (status, text string) {
 		return feature.CheckWarn, "connected through a relay; hole punching is not possible because a NAT uses a different port for each destination"
 	case c.Peer.Path == "relay":
 		return feature.CheckWarn, "connected through a relay: neither side can connect to the other directly"
+	case len(c.Dials) == 0:
+		return feature.CheckFail, "not connected: this node knows no direct address of the peer"
 	}
 	return feature.CheckFail, "not connected: none of the peer's addresses is reachable"
 }

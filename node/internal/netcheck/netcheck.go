@@ -38,6 +38,7 @@ type (
 		Clock                        *float64
 		ClockLimit                   float64
 		Peer                         *PeerCheck
+		unasked                      string // why the target peer was not asked to dial back
 		foreign                      string // why a peer that answered a test dial is not part of this network
 		relayOff, noHolePunching     bool
 	}
@@ -133,7 +134,7 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 		asked = []peer.ID{about}
 	}
 	if connectErr != nil {
-		asked = nil
+		asked, c.unasked = nil, connectErr.Error()
 	}
 	c.DialbackPeers = make([]DialbackPeer, len(asked))
 	var wg sync.WaitGroup

@@ -60,6 +60,8 @@ func ContactProblem(c replica.Contact) feature.Problem {
 		hint = "start with a new --link, or name a published topic with --topic; to become a member instead, start with --invite"
 	case c.Reader && len(c.Missing) > 0:
 		hint = "this reader keeps dialling the members that it knows; if all of them have moved, start it with a new link"
+	case c.State == replica.ContactCutOff:
+		hint = "run 'p2pnode netcheck' to see whether this node's own connection is at fault; if not, start or reconnect those members"
 	case len(c.Missing) > 0:
 		hint = "start or reconnect those members; if they are gone for good, run 'p2pnode access retire' " +
 			"or, without authorities, 'p2pnode access forget' for each"
