@@ -81,7 +81,7 @@ func TestRedialBackoffDoesNotApplyWhileNeighboursAreMissing(t *testing.T) {
 		within(t, 15*time.Minute, "spared", func() bool { return d.State().Spared == 1 })
 		before := d.Counters().OK
 		enough.Store(false)
-		within(t, needCheck+time.Second, "dialled", func() bool { return d.State().Connected == 1 })
+		within(t, 2*time.Second+time.Second, "dialled", func() bool { return d.State().Connected == 1 })
 		require.Equal(t, before+1, d.Counters().OK)
 	})
 }

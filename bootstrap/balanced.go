@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/sec"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // Both are guesses.
@@ -27,7 +27,7 @@ const (
 func DialFound(h host.Host, found peer.AddrInfo, dial func(peer.AddrInfo) error) (err error) {
 	found.Addrs = found.Addrs[:min(len(found.Addrs), 1)] // a silent transport would hold up each dial
 	for range maxBalancedDials {
-		redial.ClearBackoff(h, found.ID)
+		conns.ClearBackoff(h, found.ID)
 		if err = dial(found); !errors.As(err, new(sec.ErrPeerIDMismatch)) {
 			break
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	madns "github.com/multiformats/go-multiaddr-dns"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // DialError explains why a peer could not be reached at any of its addresses.
@@ -42,8 +42,8 @@ func (e *DialError) Unwrap() error { return e.Err }
 
 // Dial connects h to a peer, trying all the given addresses concurrently and ignoring the swarm's dial backoff. DNS
 // names are resolved first. An existing connection to the peer is kept. The error is a *DialError.
-func Dial(ctx context.Context, h host.Host, info peer.AddrInfo) error {
-	if err := dial(ctx, h, systemResolver(), info); err != nil {
+func Dial(ctx context.Context, h host.Host, why conns.Reason, info peer.AddrInfo) error {
+	if err := dial(ctx, h, why, systemResolver(), info); err != nil {
 		return err
 	}
 	return nil
@@ -53,13 +53,12 @@ func systemResolver() network.MultiaddrDNSResolver {
 	return swarm.ResolverFromMaDNS{Resolver: madns.DefaultResolver}
 }
 
-func dial(ctx context.Context, h host.Host, names network.MultiaddrDNSResolver, info peer.AddrInfo) *DialError {
+func dial(ctx context.Context, h host.Host, why conns.Reason, names network.MultiaddrDNSResolver, info peer.AddrInfo) *DialError {
 	started := time.Now()
 	addrs := resolve(ctx, names, info)
 	var err error = errNoRecords
 	if dialable := addrs.dialable(); len(dialable) > 0 {
-		redial.ClearBackoff(h, info.ID)
-		err = h.Connect(ctx, peer.AddrInfo{ID: info.ID, Addrs: dialable})
+		err = conns.Dial(ctx, h, why, peer.AddrInfo{ID: info.ID, Addrs: dialable})
 	}
 	if err == nil {
 		return nil

@@ -1,26 +1,22 @@
 package bootstrap
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // Config lists the peers that a Dialer keeps connected, and sets its backoff.
@@ -63,6 +59,9 @@ type Config struct {
 	// peers are usable.
 	Foreign func(peer.ID) string
 
+	// Reason is what the connections are for. The default is conns.Bootstrap.
+	Reason conns.Reason
+
 	// AttemptTimeout bounds one attempt to reach a peer at all of its addresses, including DNS lookups, which get half
 	// of the time. The default is 15 s and the range is 1 s to 5 min. The transports allow 5 s per address and the
 	// swarm delays slower addresses, so a value below 7 s hides the transports' errors, as does one below 14 s while no
@@ -80,6 +79,7 @@ type Config struct {
 // DefaultConfig returns a Config with every field at its default.
 func DefaultConfig() Config {
 	return Config{
+		Reason:         conns.Bootstrap,
 		MinBackoff:     time.Second,
 		MaxBackoff:     30 * time.Second,
 		SpareBackoff:   10 * time.Minute,
@@ -108,11 +108,6 @@ func (c Config) Validate() error {
 }
 
 const (
-	// shortageBackoff bounds the delay after a failed attempt while neighbours are missing. A node thus joins within
-	// ten seconds after the first bootstrap peer comes up, including up to five for an attempt that is already in
-	// progress.
-	shortageBackoff = 4 * time.Second
-
 	// maxResolved bounds the addresses taken from one name; a bootstrap peer has only a few. dnsaddrDepth bounds the
 	// nesting of dnsaddr records, and is the same as the swarm's limit.
 	maxResolved  = 16
@@ -120,12 +115,9 @@ const (
 
 	// maxNameAddrs bounds the addresses taken from a name without a peer ID, which may list every node of a service (guess).
 	maxNameAddrs = 256
-
-	// protectTag keeps the connection manager from trimming connections to bootstrap peers.
-	protectTag = "bootstrap"
 )
 
-// Dialer keeps a connection to every bootstrap peer. Its methods are safe for concurrent use.
+// Dialer resolves the bootstrap peers, has package conns keep each connected, and explains the failures. Its methods are safe for concurrent use.
 //
 // The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil). With
 // black hole detection on, the swarm blocks most dials to public addresses after a hundred failures, so the node would
@@ -141,31 +133,22 @@ type Dialer struct {
 
 // target is one bootstrap peer, or a name that may lead to several.
 type target struct {
-	info    peer.AddrInfo
-	name    *name         // nil if info has an ID
-	tag     string        // protects the connection to peer
-	changed chan struct{} // capacity 1; signals that connectedness may have changed
+	info  peer.AddrInfo
+	name  *name        // nil if info has an ID
+	claim *conns.Claim // holds peer while Run is running
 
-	mu         sync.Mutex
-	peer       peer.ID // info.ID, or the peer that currently stands for the name; "" before one is found
-	connected  bool
-	lost       time.Time         // when it became disconnected
-	failures   map[string]string // the reason for each multiaddr, with /p2p/
-	warned     [results]bool     // the causes that were logged since the last connection
-	retry      time.Time         // time of the next attempt; zero if none is scheduled
-	backingOff bool              // it is not dialled until then, because there are enough neighbours
+	mu       sync.Mutex
+	peer     peer.ID // info.ID, or the peer that currently stands for the name; "" before one is found
+	status   conns.Status
+	lost     time.Time         // when it became disconnected
+	failures map[string]string // the reason for each multiaddr, with /p2p/
+	warned   [results]bool     // the causes that were logged since the last connection
 }
 
 func (t *target) peerID() peer.ID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.peer
-}
-
-func (t *target) setRetry(at time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.retry = at
 }
 
 // New returns a Dialer for h, which does nothing until Run is called. It fails if cfg.Validate does.
@@ -189,9 +172,9 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 			d.own = info
 			continue
 		}
-		t := &target{info: info, peer: info.ID, tag: protectTag, changed: make(chan struct{}, 1), lost: time.Now()}
+		t := &target{info: info, peer: info.ID, claim: conns.NewClaim(h, cfg.Reason), lost: time.Now()}
 		if info.ID == "" {
-			t.name, t.tag = newName(), fmt.Sprint(protectTag, "-", len(d.targets)) // another target may have the same peer
+			t.name = newName()
 		}
 		d.targets = append(d.targets, t)
 	}
@@ -217,149 +200,51 @@ func (d *Dialer) OwnAddrs(ctx context.Context) (addrs []ma.Multiaddr, complete b
 	return addrs, complete
 }
 
-// Run dials all bootstrap peers immediately, and redials disconnected ones with backoff until ctx is done. It returns
-// nil after all of its goroutines have ended. Call it only once.
+// Run keeps all bootstrap peers connected until ctx is done. It dials them immediately, and returns nil after all of its goroutines
+// have ended. Call it only once.
 func (d *Dialer) Run(ctx context.Context) error {
-	sub, err := d.host.EventBus().Subscribe(new(event.EvtPeerConnectednessChanged), eventbus.Name("bootstrap"), eventbus.BufSize(64))
-	if err != nil {
-		return fmt.Errorf("bootstrap: subscribe to connections: %w", err)
-	}
-	defer sub.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, t := range d.targets {
+		want := conns.Want{
+			Delays: conns.Delays{Min: d.cfg.MinBackoff, Max: d.cfg.MaxBackoff, Spare: d.cfg.SpareBackoff},
+			Enough: d.cfg.Enough, Paused: d.cfg.Paused,
+			Attempt: func(ctx context.Context) bool { return d.attempt(ctx, t) },
+			Report:  func(s conns.Status) { d.setStatus(t, s) },
+		}
 		if t.name == nil {
-			d.host.ConnManager().Protect(t.info.ID, t.tag)
+			t.claim.Hold(t.info.ID)
+		} else {
+			want.Refresh = func(ctx context.Context) { d.rescan(ctx, t) }
 		}
-		wg.Go(func() {
-			d.keep(ctx, t)
-			d.host.ConnManager().Unprotect(t.peerID(), t.tag)
-		})
+		wg.Go(func() { t.claim.Keep(ctx, want) })
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case e, open := <-sub.Out():
-			if !open {
-				return nil
-			}
-			for _, t := range d.targets {
-				if t.peerID() != e.(event.EvtPeerConnectednessChanged).Peer {
-					continue
-				}
-				select {
-				case t.changed <- struct{}{}:
-				default: // a signal is already pending
-				}
-			}
-		}
-	}
+	<-ctx.Done()
+	return nil
 }
 
-// keep keeps t connected until ctx is done.
-func (d *Dialer) keep(ctx context.Context, t *target) {
-	var schedule redial.Schedule
-	ends := 0
-	for {
-		lost := d.connected(t) || d.attempt(ctx, t)
-		if lost {
-			schedule.Connected(time.Now())
-			d.setConnected(t)
-			d.awaitLoss(ctx, t)
-			if time.Since(schedule.Since) >= d.cfg.SpareBackoff {
-				ends = 0
-			}
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		delay := d.retryDelay(&schedule, lost)
-		t.setRetry(time.Now().Add(delay))
-		d.awaitConnection(ctx, t, delay)
-		if lost {
-			ends++
-			d.backOff(ctx, t, ends)
-		}
-		d.pause(ctx, t)
-		if ctx.Err() != nil {
-			return
-		}
-		t.setRetry(time.Time{})
-	}
-}
-
-// retryDelay records a lost connection or a failed attempt, and returns the delay before the next attempt.
-func (d *Dialer) retryDelay(schedule *redial.Schedule, lost bool) time.Duration {
-	backoff := redial.Backoff{First: 2 * d.cfg.MinBackoff, Most: d.cfg.MaxBackoff, Int64N: rand.Int64N}
-	if lost { // there is a delay even after a steady connection, because all nodes lose a restarting peer at once
-		return max(d.cfg.MinBackoff, cmp.Or(schedule.Lost(backoff, time.Now()), backoff.Delay(1)))
-	}
-	if !d.enough() {
-		backoff.Most = min(backoff.Most, shortageBackoff)
-	}
-	return max(d.cfg.MinBackoff, schedule.Failed(backoff))
-}
-
-// spareDelay returns the nth delay in a row for a peer that the node does not need at present.
-func (d *Dialer) spareDelay(n int) time.Duration {
-	return redial.Backoff{First: d.cfg.MaxBackoff, Most: d.cfg.SpareBackoff, Int64N: rand.Int64N}.Delay(n)
-}
-
-// enough reports whether the node has enough neighbours: see Config.
-func (d *Dialer) enough() bool { return d.cfg.Enough != nil && d.cfg.Enough() }
-
-func (d *Dialer) connected(t *target) bool {
-	return d.host.Network().Connectedness(t.peerID()) != network.NotConnected
-}
-
-// awaitLoss returns when t is no longer connected, or ctx is done. Meanwhile it looks for new peers behind a name.
-func (d *Dialer) awaitLoss(ctx context.Context, t *target) {
-	for scans, due := 0, d.rescanAfter(t, 0); d.connected(t); {
-		select {
-		case <-ctx.Done():
-			return
-		case <-due:
-			d.rescan(ctx, t)
-			scans++
-			due = d.rescanAfter(t, scans)
-		case <-t.changed:
-		}
-	}
+func (d *Dialer) setStatus(t *target, s conns.Status) {
 	t.mu.Lock()
-	t.connected = false
-	if d.cfg.Foreign(t.peer) == "" { // otherwise it never counted as connected
+	lost := t.status.Connected && !s.Connected
+	t.status = s
+	if s.Connected {
+		t.failures = nil
+		clear(t.warned[:])
+	}
+	if lost && d.cfg.Foreign(t.peer) == "" { // otherwise it never counted as connected
 		t.lost = time.Now()
 	}
 	t.mu.Unlock()
-	d.log.Info("bootstrap peer lost", "peer", t.peerID())
-}
-
-// awaitConnection returns after delay, or earlier if t is connected by other means or ctx is done.
-func (d *Dialer) awaitConnection(ctx context.Context, t *target, delay time.Duration) {
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	for !d.connected(t) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-			return
-		case <-t.changed:
-		}
+	switch {
+	case s.Connected:
+		d.log.Info("bootstrap peer connected", "peer", t.peerID())
+	case lost:
+		d.log.Info("bootstrap peer lost", "peer", t.peerID())
 	}
 }
 
-func (d *Dialer) setConnected(t *target) {
-	t.mu.Lock()
-	t.connected, t.failures, t.retry = true, nil, time.Time{}
-	clear(t.warned[:])
-	t.mu.Unlock()
-	d.log.Info("bootstrap peer connected", "peer", t.peerID())
-}
-
 func (d *Dialer) attemptContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(network.WithAllowLimitedConn(ctx, protectTag), d.cfg.AttemptTimeout)
+	return context.WithTimeout(network.WithAllowLimitedConn(ctx, "bootstrap"), d.cfg.AttemptTimeout)
 }
 
 // attempt dials all addresses of t once, and reports whether t is connected.
@@ -368,7 +253,7 @@ func (d *Dialer) attempt(ctx context.Context, t *target) bool {
 	defer cancel()
 	var err *DialError
 	if t.name == nil {
-		err = dial(dialCtx, d.host, d.cfg.Resolver, t.info)
+		err = dial(dialCtx, d.host, d.cfg.Reason, d.cfg.Resolver, t.info)
 	} else if connected, failed := d.scan(dialCtx, t); connected || failed != nil {
 		err = failed
 	} else {
@@ -419,10 +304,10 @@ func (d *Dialer) State() State {
 		if t.peer != "" {
 			why = d.cfg.Foreign(t.peer)
 		}
-		if t.connected && why == "" {
+		if t.status.Connected && why == "" {
 			s.Connected++
 		}
-		if t.backingOff {
+		if t.status.Spared {
 			s.Spared++
 		}
 		if t.lost.After(s.Alone) {
@@ -435,8 +320,8 @@ func (d *Dialer) State() State {
 				s.Failures[withPeer(addr, t.info.ID)] = why
 			}
 		}
-		if !t.retry.IsZero() && (s.Retry.IsZero() || t.retry.Before(s.Retry)) {
-			s.Retry = t.retry
+		if retry := t.status.Retry; !retry.IsZero() && (s.Retry.IsZero() || retry.Before(s.Retry)) {
+			s.Retry = retry
 		}
 		t.mu.Unlock()
 	}

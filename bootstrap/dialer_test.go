@@ -21,7 +21,7 @@ import (
 	madns "github.com/multiformats/go-multiaddr-dns"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
@@ -112,7 +112,7 @@ func TestDialerJoinsWhenAPeerComesUpAndRejoinsWhenItComesBack(t *testing.T) {
 		require.Equal(t, uint64(1), d.Counters().OK)
 
 		// The peer stops and restarts.
-		time.Sleep(redial.Steady)
+		time.Sleep(conns.Steady)
 		lost := time.Now()
 		require.NoError(t, b.Close())
 		within(t, time.Second, "the loss was noticed", func() bool { return d.State().Connected == 0 })
@@ -298,23 +298,6 @@ func TestAttemptFollowsDNSNames(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, d.attempt(t.Context(), d.targets[0]), name)
 		require.Equal(t, network.Connected, h.Network().Connectedness(other.ID()))
-	}
-}
-
-func TestBackoffGrowsWithJitterWithinItsBounds(t *testing.T) {
-	for _, c := range []struct {
-		lost, enough bool
-		most         time.Duration
-	}{{true, false, 30 * time.Second}, {false, true, 30 * time.Second}, {false, false, 4 * time.Second}} {
-		d := newDialer(t, loopbackHost(t))
-		d.cfg.Enough = func() bool { return c.enough }
-		var schedule redial.Schedule
-		for tries := 1; tries < 100; tries++ {
-			most := min(time.Second<<min(tries, 10), c.most)
-			p := d.retryDelay(&schedule, c.lost)
-			require.LessOrEqual(t, p, most)
-			require.GreaterOrEqual(t, p, most/2)
-		}
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // maxIdentifying is how many endpoints of one name are dialled at a time (guess).
@@ -164,8 +164,7 @@ func presentedID(ctx context.Context, h host.Host, addr ma.Multiaddr) (peer.ID, 
 	}
 	h.Peerstore().AddAddr(random, addr, peerstore.TempAddrTTL)
 	defer h.Peerstore().ClearAddrs(random)
-	defer redial.ClearBackoff(h, random)
-	_, err = h.Network().DialPeer(ctx, random) // always fails, because no peer has the key
+	err = conns.Probe(ctx, h, random) // always fails, because no peer has the key
 	if mismatch := (sec.ErrPeerIDMismatch{}); errors.As(err, &mismatch) {
 		return mismatch.Actual, nil
 	}

@@ -11,12 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // enoughMet is the number of peers after which a scan leaves the remaining addresses of a name to later scans (guess). It keeps the
@@ -46,7 +45,7 @@ func (d *Dialer) scan(ctx context.Context, t *target) (connected bool, err *Dial
 	defer t.name.setAnswered()
 	started := time.Now()
 	resolved := resolve(ctx, d.cfg.Resolver, t.info)
-	endpoints := t.unmet(resolved.endpoints(), d.connected(t))
+	endpoints := t.unmet(resolved.endpoints(), t.claim.IsConnected())
 	var others atomic.Int32
 	pending := func(yield func(endpoint) bool) {
 		for _, i := range rand.Perm(len(endpoints)) {
@@ -128,19 +127,17 @@ func (d *Dialer) meet(ctx context.Context, t *target, e endpoint) error {
 		d.log.Info("bootstrap peer found", "peer", e.ID, "address", e.Addrs[0])
 	}
 	t.name.met[e.key] = e.ID
-	if t.peer == "" || d.host.Network().Connectedness(t.peer) == network.NotConnected || d.cfg.Foreign(t.peer) != "" {
-		d.host.ConnManager().Unprotect(t.peer, t.tag)
-		d.host.ConnManager().Protect(e.ID, t.tag)
+	if !t.claim.IsConnected() || d.cfg.Foreign(t.peer) != "" {
+		t.claim.Set(e.ID)
 		t.peer = e.ID
 	}
-	t.connected, t.failures, t.name.first = true, nil, false // State must not wait for the name's silent addresses
+	t.status, t.failures, t.name.first = conns.Status{Connected: true}, nil, false // State must not wait for the name's silent addresses
 	return nil
 }
 
 func (d *Dialer) connect(ctx context.Context, t *target, e endpoint) error {
-	connect := func(info peer.AddrInfo) error { return d.host.Connect(ctx, info) }
+	connect := func(info peer.AddrInfo) error { return conns.Dial(ctx, d.host, d.cfg.Reason, info) }
 	if !e.answered {
-		redial.ClearBackoff(d.host, e.ID)
 		return connect(e.AddrInfo)
 	}
 	t.mu.Lock()
@@ -149,16 +146,8 @@ func (d *Dialer) connect(ctx context.Context, t *target, e endpoint) error {
 	return DialFound(d.host, e.AddrInfo, connect)
 }
 
-// rescanAfter returns a channel that fires when the connected target t is due for another scan, after the given number of them. The
-// scans join groups of nodes that saw different records at their start. The channel is nil if t is not a name.
-func (d *Dialer) rescanAfter(t *target, scans int) <-chan time.Time {
-	if t.name == nil {
-		return nil
-	}
-	return time.After(d.spareDelay(scans + 1))
-}
-
-// rescan connects to the peers at the new addresses of a name that is already connected.
+// rescan connects to the peers at the new addresses of a name that is already connected. That joins groups of nodes that saw
+// different records at their start.
 func (d *Dialer) rescan(ctx context.Context, t *target) {
 	ctx, cancel := d.attemptContext(ctx)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 const (
@@ -48,7 +48,7 @@ type candidate struct {
 	departed   bool      // it has said goodbye, and has not connected since
 	proven     bool      // it was chosen for provenAfter, or in an earlier run
 
-	redial.Schedule
+	conns.Schedule
 	due         time.Time // earliest time for the next dial
 	failedAt    time.Time // time of the last failed dial
 	repairs     int       // successful repair dials

@@ -11,7 +11,7 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // These tests use plain strings as peer IDs, because only their order matters. The table's own ID is "m".
@@ -132,7 +132,7 @@ func TestFailedDialBacksOffEvenIfPeerIsOfferedAgain(t *testing.T) {
 	table.next(1, now, none, everyone)
 	table.dialed("z", true, true, now)
 	table.met("z", "10.0.0.0/16", now)
-	now = now.Add(redial.Steady)
+	now = now.Add(conns.Steady)
 	table.lost(info("z", 1), now)
 	require.Equal(t, []string{"z"}, ids(table.next(1, now, none, everyone)), "after a success the count starts anew")
 }
@@ -239,7 +239,7 @@ func TestRepairBacksOffFromPeerThatDisconnectsImmediately(t *testing.T) {
 	}
 
 	table = newTable(16)
-	table.met("z", "10.0.0.0/16", epoch.Add(-redial.Steady))
+	table.met("z", "10.0.0.0/16", epoch.Add(-conns.Steady))
 	table.lost(info("z", 1), epoch)
 	require.Len(t, table.next(1, epoch, none, everyone), 1)
 	table.dialed("z", true, true, epoch)
@@ -389,7 +389,7 @@ func TestPeerThatClosesNewConnectionsIsDialledWithBackoff(t *testing.T) {
 		"before it says who it is": func(*candidates, time.Time) {},
 		"soon": func(table *candidates, now time.Time) {
 			table.met("z", "10.0.0.0/16", now)
-			table.met("z", "10.0.0.0/16", now.Add(redial.Steady-1)) // every message from the peer calls met
+			table.met("z", "10.0.0.0/16", now.Add(conns.Steady-1)) // every message from the peer calls met
 		},
 	} {
 		t.Run(when, func(t *testing.T) {
@@ -400,7 +400,7 @@ func TestPeerThatClosesNewConnectionsIsDialledWithBackoff(t *testing.T) {
 				require.Equal(t, []string{"z"}, ids(table.next(1, now, none, everyone)), "try %d", try)
 				table.dialed("z", true, true, now)
 				says(table, now)
-				now = now.Add(redial.Steady - 1)
+				now = now.Add(conns.Steady - 1)
 				table.lost(info("z", 1), now)
 				at, ok := table.wake(now, none)
 				require.True(t, ok)
@@ -409,8 +409,8 @@ func TestPeerThatClosesNewConnectionsIsDialledWithBackoff(t *testing.T) {
 				now = at
 			}
 			table.met("z", "10.0.0.0/16", now)
-			table.lost(info("z", 1), now.Add(redial.Steady))
-			require.Equal(t, []string{"z"}, ids(table.next(1, now.Add(redial.Steady), none, everyone)), "it lasted")
+			table.lost(info("z", 1), now.Add(conns.Steady))
+			require.Equal(t, []string{"z"}, ids(table.next(1, now.Add(conns.Steady), none, everyone)), "it lasted")
 		})
 	}
 }
@@ -428,8 +428,8 @@ func TestPeerOfAnotherNetworkIsDialledWithBackoff(t *testing.T) {
 		now = at
 	}
 	table.met("z", "10.0.0.0/16", now) // it later advertises a protocol of this network
-	table.lost(info("z", 1), now.Add(redial.Steady))
-	require.Equal(t, []string{"z"}, ids(table.next(1, now.Add(redial.Steady), none, everyone)))
+	table.lost(info("z", 1), now.Add(conns.Steady))
+	require.Equal(t, []string{"z"}, ids(table.next(1, now.Add(conns.Steady), none, everyone)))
 }
 
 func TestPeerThatLeavesTheNetworkIsNoLongerChosen(t *testing.T) {

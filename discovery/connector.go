@@ -1,4 +1,4 @@
-// This file holds the goroutine that owns the candidates and dials them.
+// This file holds the goroutine that owns the candidates, and tells package conns which of them to dial and to hold.
 
 package discovery
 
@@ -25,7 +25,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // dialTimeout bounds the dial of all addresses of one candidate. The transports try them in sequence, for 5 s each.
@@ -33,9 +33,6 @@ const dialTimeout = 15 * time.Second
 
 // pauseCheck is how often a connector asks whether Config.Paused still holds.
 const pauseCheck = 2 * time.Second
-
-// protectTag keeps the connection manager from trimming the neighbours that this node chose.
-const protectTag = "p2pnode/chosen"
 
 // connector owns the candidates, dials them while there are too few neighbours, and exchanges peers with neighbours.
 type connector struct {
@@ -45,7 +42,7 @@ type connector struct {
 	dialing    int
 	exchanging bool
 	eager      backoff // delay between exchanges while neighbours are missing
-	kept       []peer.ID
+	chosen     *conns.Claim
 	outsiders  map[peer.ID]event.EvtPeerIdentificationCompleted // of the connected peers that were identified before they were admitted
 	results    chan dialed
 	exchanges  chan exchanged
@@ -62,8 +59,12 @@ type dialed struct {
 }
 
 func newConnector(d *Discovery) *connector {
+	if d.cfg.OwnsHost {
+		conns.Own(d.host)
+	}
 	return &connector{
 		Discovery: d,
+		chosen:    conns.NewClaim(d.host, conns.Neighbour),
 		rule:      &addrrank.Rule{Host: d.host, Trusted: d.cfg.Profile != WAN},
 		table:     newCandidates(d.host.ID(), d.cfg, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))),
 		eager:     backoff{first: eagerExchange, most: d.cfg.ExchangeInterval},
@@ -166,7 +167,7 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 		}
 		c.updateGauges()
 		c.fill(ctx, due)
-		c.protect()
+		c.holdChosen()
 		if shed == nil && c.excess() > 0 {
 			shed = time.After(c.cfg.Stay / stayAgain)
 		}
@@ -203,42 +204,29 @@ func (c *connector) fill(ctx context.Context, due *time.Timer) {
 	}
 }
 
-// protect tells the connection manager which neighbours this node has chosen. Gossipsub protects its mesh peers, and
-// the bootstrap dialer protects bootstrap peers.
-func (c *connector) protect() {
+// holdChosen keeps the neighbours that this node has chosen from being trimmed. Gossipsub protects its mesh peers by itself.
+func (c *connector) holdChosen() {
 	keep := c.table.keep()
-	for _, id := range keep {
-		if !slices.Contains(c.kept, id) {
-			c.host.ConnManager().Protect(id, protectTag)
-		}
-	}
-	for _, id := range c.kept {
-		if !slices.Contains(keep, id) {
-			c.host.ConnManager().Unprotect(id, protectTag)
-		}
-	}
-	c.kept = keep
+	c.chosen.Set(keep...)
 	c.count.chosen.Store(int64(len(keep)))
 }
 
 // dropIdle closes unused connections while there are more neighbours than the target, and dials better replacements.
 func (c *connector) dropIdle(ctx context.Context) {
 	// An application may use any connection, even one that discovery has opened.
-	used := func(id peer.ID) bool { return !c.cfg.OwnsHost || c.host.ConnManager().IsProtected(id, "") }
+	used := func(id peer.ID) bool { return !c.cfg.OwnsHost || conns.IsProtected(c.host, id) }
 	drop, instead := c.table.droppable(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used)
 	c.dial(ctx, instead)
 	for _, id := range drop {
 		c.count.closedIdle.Add(1)
-		c.wg.Go(func() { c.host.Network().ClosePeer(id) })
+		c.wg.Go(func() { conns.Disconnect(c.host, id, network.ConnNoError) })
 	}
 }
 
-// release removes the protections and saves the peer cache.
+// release releases the chosen neighbours and saves the peer cache.
 func (c *connector) release() {
 	c.remembered.Store(new(c.table.remembered(time.Now(), c.link)))
-	for _, id := range c.kept {
-		c.host.ConnManager().Unprotect(id, protectTag)
-	}
+	c.chosen.Set()
 }
 
 // take adds an offered peer to the table, with the addresses that this profile may dial.
@@ -316,14 +304,14 @@ func (c *connector) handle(e any) bool {
 // meet records whether a connected peer belongs to this network, and reports whether that may matter to the other
 // loops.
 func (c *connector) meet(id peer.ID) bool {
-	conns := c.host.Network().ConnsToPeer(id)
-	if len(conns) == 0 {
+	open := c.host.Network().ConnsToPeer(id)
+	if len(open) == 0 {
 		return false
 	}
 	if !c.speaks(id) {
 		return c.table.left(id, time.Now())
 	}
-	c.table.met(id, groupOf(conns[0].RemoteMultiaddr()), time.Now())
+	c.table.met(id, groupOf(open[0].RemoteMultiaddr()), time.Now())
 	return true
 }
 
@@ -372,8 +360,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 			}
 		}
 	}
-	redial.ClearBackoff(c.host, info.ID) // the table has its own backoff
-	return c.host.Connect(ctx, info)
+	return conns.Dial(ctx, c.host, conns.Neighbour, info)
 }
 
 // link returns whether id is connected, and in which direction.

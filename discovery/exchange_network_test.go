@@ -18,6 +18,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // exchanging runs discovery on h without the DHT.
@@ -86,9 +88,8 @@ func TestAStarOfHostsBecomesARandomGraphByExchangesAlone(t *testing.T) {
 			got := n.found.Counters()
 			require.GreaterOrEqual(t, got.Chosen, 4)
 			require.Zero(t, got.ExchangesMalformed)
-			for _, id := range n.found.connector.Load().kept {
-				require.True(t, n.ConnManager().IsProtected(id, protectTag))
-			}
+			held := slices.DeleteFunc(n.Network().Peers(), func(id peer.ID) bool { return !conns.Held(n, id).Has(conns.Neighbour) })
+			require.Len(t, held, got.Chosen)
 		}
 		t.Logf("mean degree %.1f, largest %d, that of the first %d", float64(sum)/size, most, c.nodes[0].degree(c.nodes))
 		require.LessOrEqual(t, most, 20)
@@ -272,7 +273,7 @@ func TestNeighbourThatLeavesButStaysConnectedIsNoLongerChosen(t *testing.T) {
 		o.stop()
 		within(t, time.Second, "let go", func() bool { return n.found.Counters().Chosen == 0 })
 		require.Equal(t, 1, n.degree([]*node{o}))
-		require.False(t, n.ConnManager().IsProtected(o.ID(), protectTag))
+		require.False(t, conns.Held(n, o.ID()).Has(conns.Neighbour))
 		require.NoError(t, o.Host.Close())
 		time.Sleep(time.Minute)
 		require.Zero(t, n.found.Counters().Chosen)

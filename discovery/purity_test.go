@@ -10,5 +10,5 @@ import (
 // types.
 func TestCandidateTableIsPure(t *testing.T) {
 	puretest.CheckFiles(t, []string{"github.com/libp2p/go-libp2p/core/peer", "github.com/multiformats/go-multiaddr", "net/netip",
-		"github.com/p2pnode/p2pnode/discovery/redial"}, "redial/redial.go", "candidates.go", "netgroup.go", "sampler.go", "selection.go", "view.go")
+		"github.com/p2pnode/p2pnode/discovery/conns"}, "candidates.go", "netgroup.go", "sampler.go", "selection.go", "view.go")
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 const (
@@ -320,8 +320,8 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 	}
 }
 
-func (t *candidates) backoff() redial.Backoff {
-	return redial.Backoff{First: dialRetry, Most: maxDialRetry, Int64N: t.rng.Int64N}
+func (t *candidates) backoff() conns.Backoff {
+	return conns.Backoff{First: dialRetry, Most: maxDialRetry, Int64N: t.rng.Int64N}
 }
 
 // wake returns when next may find a disconnected candidate. ok is false if there is none.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // relayTags is the prefix of the connection manager's tags for peers that have a reservation or a circuit on libp2p's
@@ -33,15 +35,13 @@ func (c *connector) excess() int {
 func (c *connector) shed() {
 	for _, id := range c.table.dispensable(c.excess(), time.Now(), c.link, c.needed) {
 		c.count.shed.Add(1)
-		for _, conn := range c.host.Network().ConnsToPeer(id) {
-			c.wg.Go(func() { conn.CloseWithError(network.ConnResourceLimitExceeded) })
-		}
+		c.wg.Go(func() { conns.Disconnect(c.host, id, network.ConnResourceLimitExceeded) })
 	}
 }
 
 // needed reports whether a component on this host needs id, or id uses this host's relay.
 func (c *connector) needed(id peer.ID) bool {
-	if c.host.ConnManager().IsProtected(id, "") {
+	if conns.IsProtected(c.host, id) {
 		return true
 	}
 	if info := c.host.ConnManager().GetTagInfo(id); info != nil {

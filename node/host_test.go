@@ -50,7 +50,7 @@ func TestMeshAndBootstrapPeersAreProtected(t *testing.T) {
 	cfg := localConfig(t, "second")
 	cfg.Network.Bootstrap = []string{first.address()}
 	connections := start(t, cfg).host.ConnManager()
-	for _, tag := range []string{"bootstrap", "pubsub:" + replica.GossipTopic(cfg.Network.Name, "main")} {
+	for _, tag := range []string{"p2pnode", "pubsub:" + replica.GossipTopic(cfg.Network.Name, "main")} {
 		require.Eventually(t, func() bool { return connections.IsProtected(first.Info().ID, tag) }, time.Minute, 20*time.Millisecond, tag)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
@@ -41,7 +42,7 @@ func (n *running) through(relay string) string {
 // advertised on loopback.
 func awaitRelay(t *testing.T, n *running, relay peer.ID) {
 	t.Helper()
-	require.Eventually(t, func() bool { return n.host.ConnManager().IsProtected(relay, "autorelay") }, time.Minute, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return conns.Held(n.host, relay).Has(conns.Relay) }, time.Minute, 20*time.Millisecond)
 }
 
 // awaitPeer waits until n has a connection to id that satisfies ok.

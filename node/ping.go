@@ -20,6 +20,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
@@ -74,7 +75,7 @@ func (n *Node) dial(ctx context.Context, h host.Host, info peer.AddrInfo) error 
 		info.Addrs = multiaddr.Unique(append(info.Addrs, n.host.Peerstore().Addrs(info.ID)...))
 	}
 	n.dropUnresponsive(ctx, info.ID)
-	err := bootstrap.Dial(network.WithAllowLimitedConn(ctx, "connect"), h, info)
+	err := bootstrap.Dial(network.WithAllowLimitedConn(ctx, "connect"), h, conns.Command, info)
 	if err == nil {
 		return nil
 	}
@@ -110,7 +111,7 @@ func (n *Node) dropUnresponsive(ctx context.Context, id peer.ID) {
 	limited, cancel := context.WithTimeout(ctx, livenessPingTimeout)
 	defer cancel()
 	if _, err := n.Ping(limited, id); err != nil && limited.Err() != nil && ctx.Err() == nil {
-		_ = n.host.Network().ClosePeer(id)
+		conns.Disconnect(n.host, id, network.ConnNoError)
 	}
 }
 
@@ -119,9 +120,7 @@ func (n *Node) Disconnect(id peer.ID) (was bool, err error) {
 	if n.host.Network().Connectedness(id) == network.NotConnected {
 		return false, nil
 	}
-	if err := n.host.Network().ClosePeer(id); err != nil {
-		return true, fmt.Errorf("close the connections to %s: %w", id, err)
-	}
+	conns.Disconnect(n.host, id, network.ConnNoError)
 	return true, nil
 }
 

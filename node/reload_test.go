@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
@@ -48,5 +49,5 @@ func TestReloadReplacesTheBootstrapPeers(t *testing.T) {
 	require.NoError(t, n.Reload(deadline(t), cfg))
 	require.Zero(t, n.bootstrap.State().Wanted)
 	require.GreaterOrEqual(t, n.bootstrap.Counters().OK, dials)
-	require.Eventually(t, func() bool { return !n.host.ConnManager().IsProtected(seed.Info().ID, "bootstrap") }, 2*time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !conns.Held(n.host, seed.Info().ID).Has(conns.Bootstrap) }, 2*time.Minute, 10*time.Millisecond)
 }

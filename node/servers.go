@@ -18,6 +18,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/join"
@@ -83,9 +84,9 @@ func (n *Node) namedServer(id peer.ID) (given []multiaddr.Multiaddr) {
 }
 
 // dialServer connects to a relay or DHT server, without waiting for it to be admitted.
-func (n *Node) dialServer(ctx context.Context, server peer.AddrInfo) error {
+func (n *Node) dialServer(ctx context.Context, why conns.Reason, server peer.AddrInfo) error {
 	n.privateDials.PermitResolved(ctx, n.namedServer(server.ID)...)
-	if failed, ok := errors.AsType[*bootstrap.DialError](bootstrap.Dial(ctx, n.bare, server)); ok {
+	if failed, ok := errors.AsType[*bootstrap.DialError](bootstrap.Dial(ctx, n.bare, why, server)); ok {
 		if nat.DroppedByServer(failed.Err) {
 			return nat.ErrRelayDrops
 		}
@@ -119,7 +120,8 @@ func (n *Node) awaitIdentify(ctx context.Context, conns ...network.Conn) {
 func (n *Node) usesAsServer(ctx context.Context, c network.Conn) bool {
 	id := c.RemotePeer()
 	named := len(n.namedServer(id)) > 0
-	if !named && c.Stat().Direction == network.DirInbound {
+	const mayLeadToServer = conns.Relay | conns.Rendezvous | conns.Bootstrap | conns.Command | conns.Other // libp2p dials a circuit's relay
+	if !named && !conns.Origin(n.bare, c).Has(mayLeadToServer) {
 		return false
 	}
 	n.awaitIdentify(ctx, c)

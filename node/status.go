@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/deep"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -106,11 +107,14 @@ func (n *Node) Peers() []Peer {
 	names, spreading := n.names(), n.spreading()
 	var all []Peer
 	for _, id := range n.host.Network().Peers() {
-		conns := n.host.Network().ConnsToPeer(id)
-		if len(conns) == 0 {
+		open := n.host.Network().ConnsToPeer(id)
+		if len(open) == 0 {
 			continue
 		}
-		p := n.peer(id, addrs.BestConn(conns), names[id])
+		p := n.peer(id, addrs.BestConn(open), names[id])
+		if len(p.Why) == 0 { // it has just disconnected
+			continue
+		}
 		p.Shortcut, p.Avoided = slices.Contains(spreading.Shortcuts, id), slices.Contains(spreading.Avoided, id)
 		all = append(all, p)
 	}
@@ -154,6 +158,7 @@ func (n *Node) peer(id peer.ID, c network.Conn, name string) Peer {
 	if c.Stat().Direction == network.DirInbound {
 		p.Direction = "in"
 	}
+	p.Why = conns.Why(n.bare, id).Names()
 	if agent, err := n.host.Peerstore().Get(id, "AgentVersion"); err == nil {
 		p.Agent, _ = agent.(string)
 	}

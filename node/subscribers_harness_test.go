@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
@@ -389,7 +390,7 @@ func (sub *simSubscriber) listen(ctx context.Context, h host.Host, _ invite.Link
 	for attempt := 0; err == nil && ctx.Err() == nil; {
 		if len(h.Network().Peers()) == 0 {
 			member := sub.link.Peers[attempt%len(sub.link.Peers)] // the next round tries another
-			if bootstrap.Dial(ctx, h, member) == nil && sub.access == byKey {
+			if bootstrap.Dial(ctx, h, conns.Command, member) == nil && sub.access == byKey {
 				_, _ = proveKey(ctx, h, member, sub.link.Network, *sub.link.Key) // a failure closes the connection
 			}
 			attempt++

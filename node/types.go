@@ -42,6 +42,7 @@ type Peer struct {
 	Mesh      []string      // the topics whose gossipsub mesh includes the peer
 	Shortcut  bool          // one end has chosen the connection to shorten the push trees
 	Avoided   bool          // the trees use the connection only if they have no other path
+	Why       []string      // what the node holds the peer for or, if nothing, how it came to be connected; never empty
 	Agent     string
 	Since     time.Time
 }

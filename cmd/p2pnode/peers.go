@@ -37,7 +37,24 @@ func (a *app) peersCommand() *cobra.Command {
 	ls := flags(&cobra.Command{
 		Use: "ls", Short: "List the connected peers", Args: exactArgs(), RunE: run,
 		Long: `List the connected peers. RTT is from a ping of the last 15 s. The command waits up to 2.5 s for the replies; to see the RTT of a
-slower peer, repeat it.`,
+slower peer, repeat it.
+
+WHY says what this node keeps the peer for:
+  bootstrap   the configuration names it
+  neighbour   discovery has chosen it
+  beats       they exchange heartbeats
+  partner     both hold a topic that few members have
+  shortcut    it shortens the paths of changes
+  voter       both are voters
+  request     a query or a call to a voter is running
+  relay       it relays for this node
+  reader      it reads the published topics
+  subscriber  it is admitted, but only listens
+  source      this node reads from it
+
+If the node does not need the peer at present, WHY says how it came to be connected: for one of the reasons above, for a "sync", a
+DHT "lookup", the "rendezvous", an "invite" or a "command" such as ping. "inbound" means that the peer has dialled, and "other" that
+libp2p has, for example to reach a member through its relay. A peer that is listed under MESH is kept for gossipsub too.`,
 	})
 	peers := parent("peers", "List, connect and disconnect peers", ls, a.peersConnectCommand(), a.peersDisconnectCommand())
 	peers.RunE = run
@@ -127,7 +144,7 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 		}
 		return nil
 	}
-	t := a.table("PEER", "NAME", "DIR", "TRANSPORT", "PATH", "RTT", "MESH", "AGENT", "AGE", "TREES")
+	t := a.table("PEER", "NAME", "DIR", "TRANSPORT", "PATH", "RTT", "MESH", "AGENT", "AGE", "TREES", "WHY")
 	relayed := 0
 	for _, p := range peers {
 		if p.Path == "relay" {
@@ -138,7 +155,7 @@ func (a *app) showPeers(peers []api.Peer, full bool, now time.Time) error {
 			rtt = span(seconds(*p.RTTSeconds))
 		}
 		t.row(a.id(p.ID, full), cell(p.Name, 20), p.Direction, p.Transport, p.Path, rtt,
-			cell(strings.Join(p.Mesh, ","), 30), cell(p.Agent, 24), age(p.Since.Time, now), useByTrees(p))
+			cell(strings.Join(p.Mesh, ","), 30), cell(p.Agent, 24), age(p.Since.Time, now), useByTrees(p), cell(strings.Join(p.Why, ","), 60))
 	}
 	if len(peers) > 0 {
 		if err := t.write(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
@@ -102,7 +103,7 @@ func (g *Gate) PeerVersions(c network.Conn) (versions *atomic.Pointer[[]wire.Wan
 // listContext bounds an exchange on c. Only that with a member lasts for as long as it makes progress.
 func (g *Gate) listContext(parent context.Context, c network.Conn) (context.Context, context.CancelFunc) {
 	limit := exchangeTimeout
-	if !g.HoldsList() && c.Stat().Direction == network.DirOutbound {
+	if g.expectsListFrom(c) {
 		limit = firstListTimeout
 	}
 	ctx, stop := progress.WithTimeout(parent, exchangeTimeout)
@@ -150,4 +151,9 @@ func (g *Gate) ServeLists(ctx context.Context, s network.Stream, answer func(con
 		return
 	}
 	answer(ctx)
+}
+
+// expectsListFrom reports whether this host has no list yet, and has sought out the peer on c.
+func (g *Gate) expectsListFrom(c network.Conn) bool {
+	return !g.HoldsList() && !conns.Origin(g.attached.Load().Host, c).Has(conns.Inbound)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
@@ -108,13 +109,14 @@ func (m *machine) Exclude(_ context.Context, c *Change, joined bool) error {
 // restart starts the gate as a node does. It goes on after a refused address, as a node does if that names a known member.
 func (m *machine) restart() {
 	m.stop()
-	g, err := New(Config{SecretFile: m.file, IgnoresDials: true})
+	g, err := New(Config{SecretFile: m.file})
 	require.NoError(m.t, err)
 	_ = bootstrap.GiveSecret(g.AddSecret, m.bootstrap)
 	require.NoError(m.t, g.Attach(Attachment{
 		Host: m.host, Network: "main", OwnsHost: true, Open: m.open, Secret: m.passphrase, Records: m, Replica: m,
 		Log: slog.New(slog.DiscardHandler), Lags: readers.NewLags(g.Admits),
-		Readers: readers.New(8, 1<<20, m.host.ConnManager()), Subscribers: readers.NewForSubscribers(8, m.host.ConnManager()),
+		Readers:     readers.New(8, 1<<20, conns.NewClaim(m.host, conns.Reader)),
+		Subscribers: readers.New(8, 0, conns.NewClaim(m.host, conns.Subscriber)),
 	}))
 	_, _ = bootstrap.Admit(g.Guard(m.host), m.bootstrap)
 	if m.gate = g; g.Change() != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 )
 
@@ -24,7 +25,7 @@ func (g *Gate) AddSubscriber(p peer.ID) (refused bool) {
 	for _, c := range a.Host.Network().ConnsToPeer(p) {
 		if _, refusal := a.Subscribers.Add(c, false); refusal != nil && refusal != readers.LimitStreams {
 			g.noteRefusedReader(a.Subscribers, c, refusal)
-			g.spawn(func(context.Context) { _ = c.CloseWithError(network.ConnResourceLimitExceeded) })
+			g.spawn(func(context.Context) { conns.Close(a.Host, c, network.ConnResourceLimitExceeded) })
 			refused = true
 		}
 	}

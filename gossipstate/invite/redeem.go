@@ -21,7 +21,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
@@ -159,7 +159,8 @@ func (t Token) explain(a Answer) error {
 // ask uses the host's network directly, because a host behind a gate opens no stream to a peer that it does not know as a member.
 func (t Token) ask(ctx context.Context, h host.Host, p peer.AddrInfo, r Request) (Answer, error) {
 	h.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
-	redial.ClearBackoff(h, p.ID) // Redeem has its own backoff
+	conns.ClearBackoff(h, p.ID) // Redeem has its own backoff
+	defer conns.Dialling(ctx, h, conns.Invite, p.ID)()
 	stream, err := h.Network().NewStream(network.WithAllowLimitedConn(ctx, "join"), p.ID)
 	if err != nil {
 		return Away, err

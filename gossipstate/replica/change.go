@@ -171,7 +171,7 @@ func (t *loop) hasRunningMember() bool {
 }
 
 // rivalAuthority returns the member that has made a rival change to a private network, or "".
-func rivalAuthority(g *Gate) (p peer.ID) {
+func rivalAuthority(g *gate.Gate) (p peer.ID) {
 	for _, c := range g.Rivals() {
 		p = cmp.Or(p, c.Authority)
 	}
@@ -179,7 +179,7 @@ func rivalAuthority(g *Gate) (p peer.ID) {
 }
 
 // RivalHint tells the user how to unite a network whose gate has Rivals.
-func RivalHint(g *Gate) string {
+func RivalHint(g *gate.Gate) string {
 	switch authority := rivalAuthority(g); {
 	case authority != "" && g.Private():
 		return "there are two networks now; on each node of one of them, run 'p2pnode access leave', and invite it to the other"

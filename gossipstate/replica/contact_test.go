@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 func trustingMembers() nodeOption { return withConfig(func(c *Config) { c.Liveness.Trusting = true }) }
@@ -97,7 +99,7 @@ func TestContactDuringAPartition(t *testing.T) {
 				require.Condition(t, allInState(t, ContactCurrent, most...))
 
 				c.partition(nil)
-				require.NoError(t, few[0].connect(t.Context(), most[0].self))
+				require.NoError(t, few[0].connect(t.Context(), conns.Sync, most[0].self))
 				within(t, 30*time.Second, "all are current", allInState(t, ContactCurrent, members...))
 				require.Equal(t, "red", few[size.few-1].get(t, "color"))
 			})
@@ -126,7 +128,7 @@ func TestNodeThatSyncsOnlyWithACutOffNodeIsNotCurrent(t *testing.T) {
 				require.False(t, joiner.topic(t).Contact().WasCurrent)
 
 				c.partition(nil)
-				require.NoError(t, nodes[0].connect(t.Context(), nodes[1].self))
+				require.NoError(t, nodes[0].connect(t.Context(), conns.Sync, nodes[1].self))
 				within(t, time.Minute, "all are current", allInState(t, ContactCurrent, c.nodes...))
 			})
 		})

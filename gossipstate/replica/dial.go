@@ -14,15 +14,16 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // dialRule returns the rule for the addresses of members.
 func dialRule(h host.Host, cfg *Config) *addrrank.Rule {
-	rule := &addrrank.Rule{Host: h, Trusted: cfg.Liveness.Trusting || cfg.Gate != nil && cfg.Gate.Private()}
+	rule := &addrrank.Rule{Host: h, Trusted: cfg.Liveness.Trusting || cfg.Gate != nil && (*gate.Gate)(cfg.Gate).Private()}
 	if gater := cfg.Gater; gater != nil {
 		rule.Allows = func(p peer.ID, addr multiaddr.Multiaddr) bool {
 			return gater.InterceptPeerDial(p) && gater.InterceptAddrDial(p, addr)
@@ -43,15 +44,14 @@ func (r *Replica) isConnected(p peer.ID) bool {
 }
 
 // connect dials member, through a relay if necessary, unless it is connected. The caller must limit its rate of attempts.
-func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
+func (r *Replica) connect(ctx context.Context, why conns.Reason, member gossipstate.ID) error {
 	var p peer.ID
 	if err := r.do(ctx, func(t *loop) { p = t.dialTarget(member) }); err != nil {
 		return err
 	}
-	redial.ClearBackoff(r.host, p)
 	ctx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
 	defer cancel()
-	return r.host.Connect(ctx, peer.AddrInfo{ID: p})
+	return conns.Dial(ctx, r.host, why, peer.AddrInfo{ID: p})
 }
 
 // countPeers returns the number of connected peers, and how many the connection manager wants to keep. limited is false on an
@@ -67,15 +67,6 @@ func (r *Replica) countPeers() (count, limit int, limited bool) {
 func (r *Replica) hasExcessPeers() bool {
 	count, limit, limited := r.countPeers()
 	return limited && count > limit
-}
-
-// hangUp closes the connections that this node has opened to p, unless a component has protected them.
-func (r *Replica) hangUp(p peer.ID) {
-	for _, c := range r.host.Network().ConnsToPeer(p) {
-		if c.Stat().Direction == network.DirOutbound && !r.host.ConnManager().IsProtected(p, "") {
-			_ = c.Close()
-		}
-	}
 }
 
 // signedAddrs returns the addresses in owner's signed peer record, or nil if it has published no valid one.

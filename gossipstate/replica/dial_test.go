@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 func TestAMemberIsDialledThroughARelayThatIsNotConnected(t *testing.T) {
@@ -66,12 +67,12 @@ func TestARelaysRefusalIsExplained(t *testing.T) {
 		defer service.Close()
 		circuit, err := peer.AddrInfoFromString(fmt.Sprintf("%s/p2p/%s/p2p-circuit/p2p/%s", via.Addrs()[0], via.ID(), hidden.ID()))
 		require.NoError(t, err)
-		require.ErrorContains(t, bootstrap.Dial(t.Context(), c.app().host, *circuit), "the peer has no reservation at that relay")
+		require.ErrorContains(t, bootstrap.Dial(t.Context(), c.app().host, conns.Command, *circuit), "the peer has no reservation at that relay")
 
 		c.dial(hidden, via)
 		_, err = client.Reserve(t.Context(), hidden, peer.AddrInfo{ID: via.ID()})
 		require.NoError(t, err)
-		require.NoError(t, bootstrap.Dial(t.Context(), c.app().host, *circuit))
-		require.ErrorContains(t, bootstrap.Dial(t.Context(), c.app().host, *circuit), "the relay has reached its limit")
+		require.NoError(t, bootstrap.Dial(t.Context(), c.app().host, conns.Command, *circuit))
+		require.ErrorContains(t, bootstrap.Dial(t.Context(), c.app().host, conns.Command, *circuit), "the relay has reached its limit")
 	})
 }

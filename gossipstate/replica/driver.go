@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
@@ -200,5 +201,5 @@ func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {
 }
 
 func (d driver) Dial(member wire.ID) {
-	d.t.tasks.spawn(func(ctx context.Context) { _ = d.t.r.connect(ctx, member) }) // the holder tries again
+	d.t.tasks.spawn(func(ctx context.Context) { _ = d.t.r.connect(ctx, conns.Sync, member) }) // the holder tries again
 }

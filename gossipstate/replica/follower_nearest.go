@@ -11,8 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/nearest"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
@@ -140,7 +142,7 @@ func (m *mover) try(ctx context.Context, member wire.ID) {
 func (m *mover) connect(ctx context.Context, member peer.AddrInfo) bool {
 	ctx, cancel := context.WithTimeout(ctx, policy.SyncTimeout)
 	defer cancel()
-	return m.r.own.Connect(ctx, member) == nil
+	return conns.Dial(ctx, m.r.bare, conns.Source, member) == nil
 }
 
 // leaveOthers closes this node's own connections to other members, since each carries all changes again.
@@ -156,9 +158,33 @@ func (m *mover) leaveOthers(ctx context.Context) {
 	}
 	for _, p := range spare {
 		if m.r.mayLeave(p) {
-			_ = m.r.bare.Network().ClosePeer(p) // the connections are unusable even on error
+			conns.Disconnect(m.r.bare, p, network.ConnNoError)
 		}
 	}
+}
+
+// mayLeave reports whether p is a member whose connections serve only this follower or reader.
+func (r *Replica) mayLeave(p peer.ID) bool {
+	carriesOthers := func(c network.Conn) bool { return conns.CarriesOthers(c, namePrefix+r.cfg.Network+"/") }
+	switch {
+	case !r.isNode(p), slices.ContainsFunc(r.bare.Network().ConnsToPeer(p), carriesOthers):
+		return false
+	case r.cfg.OwnsHost:
+		return true
+	}
+	var topics, meshTags []string
+	for _, name := range r.topicNames() {
+		topic := GossipTopic(r.cfg.Network, name)
+		topics, meshTags = append(topics, topic), append(meshTags, "pubsub:"+topic)
+	}
+	return conns.Opened(r.bare, p) && !r.sharesTopicBesides(topics, p) && !conns.IsProtected(r.bare, p, meshTags...)
+}
+
+// sharesTopicBesides reports whether the application and p have both joined a gossipsub topic that is not among own.
+func (r *Replica) sharesTopicBesides(own []string, p peer.ID) bool {
+	return r.pubsub != nil && slices.ContainsFunc(r.pubsub.GetTopics(), func(topic string) bool {
+		return !slices.Contains(own, topic) && slices.Contains(r.pubsub.ListPeers(topic), p)
+	})
 }
 
 // confirm reports whether member alone keeps this node current, by a sync that follows the overlap. If so, no session with one of

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
@@ -47,7 +48,7 @@ func (r *Replica) Stream(ctx context.Context, member peer.ID, id protocol.ID) (n
 			return nil, err
 		}
 	}
-	s, err := r.host.NewStream(network.WithAllowLimitedConn(ctx, string(id)), member, id)
+	s, err := conns.For(r.host, conns.Request).NewStream(network.WithAllowLimitedConn(ctx, string(id)), member, id)
 	if err != nil {
 		return nil, fmt.Errorf("opening a stream to %s: %w", member, err)
 	}

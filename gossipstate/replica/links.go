@@ -188,9 +188,6 @@ func (r *Replica) speaks(p peer.ID, id protocol.ID) bool {
 // connectionLost handles the end of the last connection to p. If that was a follower's node, it dials at once.
 func (t *loop) connectionLost(p peer.ID) {
 	t.disconnected(p)
-	if !t.r.isConnected(p) {
-		t.r.own.peers.Delete(p)
-	}
 	if now := time.Now(); t.redials() && t.redial.known.find(p) != nil {
 		t.holder.DecideContact(now)
 		t.maintainConnection(now)

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/multiformats/go-multistream"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
@@ -22,11 +23,16 @@ import (
 // message above 68 KiB is accepted. A follower that cannot keep up is sent only a few messages, and fetches the latest values.
 //
 // In a network with authorities, h must be the result of Gate.Guard. Give the result only to pubsub. It closes no connection.
-func PubsubHost(h host.Host) host.Host { return OwnPubsubHost(h, func(peer.ID) bool { return false }) }
+func PubsubHost(h host.Host) host.Host { return pubsubHost(h, func(peer.ID) bool { return false }) }
 
 // OwnPubsubHost is PubsubHost for a host that has no other use. If a peer's pubsub can no longer be reached and isListener returns
 // true for it, all its connections are closed, so that it dials again.
 func OwnPubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
+	conns.Own(h)
+	return pubsubHost(h, isListener)
+}
+
+func pubsubHost(h host.Host, isListener func(peer.ID) bool) host.Host {
 	gate.FanOut(h)
 	return peerstreams.New(h, func(ctx context.Context, c network.Conn, id protocol.ID) (network.Stream, error) {
 		return onConn(h, c).NewStream(network.WithNoDial(ctx, "pubsub"), c.RemotePeer(), id)

@@ -1,4 +1,4 @@
-// This file opens, protects and closes the connections that shorten the push trees, and reports how the trees use connections.
+// This file asks for the connections that shorten the push trees, and reports how the trees use connections.
 
 package replica
 
@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -17,8 +18,6 @@ import (
 // reservedPeers is how many connections are left to discovery, beats and gossipsub before a node adds any shortcut. It is the limit of
 // a quiet node, which therefore has none.
 const reservedPeers = 16
-
-func (r *Replica) shortcutTag() string { return "p2pnode.shortcut/" + r.cfg.Network }
 
 // RoomForShortcuts leaves half of the free connections to the nodes that choose this one.
 func (d driver) RoomForShortcuts() int {
@@ -32,7 +31,7 @@ func (d driver) RoomForShortcuts() int {
 // Lasting leaves the decision to the end that has opened the connection, because only that closes it for being unused.
 func (d driver) Lasting(peer wire.ID) bool {
 	r, p := d.t.r, PeerOf(peer)
-	if !r.cfg.OwnsHost || r.host.ConnManager().IsProtected(p, "") {
+	if !r.cfg.OwnsHost || conns.IsProtected(r.host, p) {
 		return true
 	}
 	return slices.ContainsFunc(r.host.Network().ConnsToPeer(p), func(c network.Conn) bool {
@@ -43,17 +42,17 @@ func (d driver) Lasting(peer wire.ID) bool {
 func (d driver) ChangeShortcuts(plan survey.Plan) {
 	t, r := d.t, d.t.r
 	for _, id := range plan.Keep {
-		r.host.ConnManager().Protect(PeerOf(id), r.shortcutTag())
+		r.shortcuts.Hold(PeerOf(id))
 	}
 	for _, id := range plan.Release {
-		r.host.ConnManager().Unprotect(PeerOf(id), r.shortcutTag())
+		r.shortcuts.Release(PeerOf(id))
 	}
 	for _, id := range plan.Close {
-		t.tasks.spawn(func(context.Context) { r.hangUp(PeerOf(id)) })
+		t.tasks.spawn(func(context.Context) { conns.HangUp(r.host, PeerOf(id)) })
 	}
 	for _, id := range plan.Dial {
 		t.tasks.spawn(func(ctx context.Context) {
-			_ = r.connect(network.WithForceDirectDial(ctx, "shortcut"), id) // the trial ends after its timeout
+			_ = r.connect(network.WithForceDirectDial(ctx, "shortcut"), conns.Shortcut, id) // the trial ends after its timeout
 		})
 	}
 }

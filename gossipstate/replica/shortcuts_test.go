@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -56,8 +57,8 @@ func TestTheEndsOfAChainAddAShortcutIfBothHaveRoom(t *testing.T) {
 				c.line(a, middle, b)
 				time.Sleep(30 * time.Second)
 				require.Equal(t, last.shortcut, a.isConnected(b.host.ID()))
-				require.Equal(t, last.shortcut, a.host.ConnManager().IsProtected(b.host.ID(), a.shortcutTag()))
-				require.Equal(t, last.shortcut, b.host.ConnManager().IsProtected(a.host.ID(), b.shortcutTag()))
+				require.Equal(t, last.shortcut, conns.Held(a.host, b.host.ID()).Has(conns.Shortcut))
+				require.Equal(t, last.shortcut, conns.Held(b.host, a.host.ID()).Has(conns.Shortcut))
 				for end, other := range map[*node]*node{a: b, b: a} {
 					reported, err := end.Spreading(t.Context())
 					require.NoError(t, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
@@ -153,7 +154,7 @@ func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(cont
 func (r *Replica) tryHolder(ctx context.Context, member gossipstate.ID, try func(context.Context, peer.ID) error) error {
 	failure := fmt.Errorf("the sync with %s did not finish within %s", PeerOf(member), holderTimeout)
 	for ctx.Err() == nil {
-		err := r.connect(ctx, member)
+		err := r.connect(ctx, conns.Sync, member)
 		if err == nil {
 			err = try(ctx, PeerOf(member))
 		}

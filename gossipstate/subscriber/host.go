@@ -16,6 +16,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/discovery/hostopts"
 )
 
@@ -79,7 +80,7 @@ func prepareHolePunching(ctx context.Context, h host.Host, members []peer.AddrIn
 	defer dials.Wait()
 	defer cancel()
 	for _, relay := range relays {
-		dials.Go(func() { _ = h.Connect(ctx, relay) }) // the follower dials it again, and reports a failure
+		dials.Go(func() { _ = conns.Dial(ctx, h, conns.Relay, relay) }) // the follower dials it again, and reports a failure
 	}
 	for len(relays) > 0 && ctx.Err() == nil && !slices.Contains(h.Mux().Protocols(), holepunch.Protocol) {
 		time.Sleep(publicAddrPoll)

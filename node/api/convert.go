@@ -146,7 +146,8 @@ func metricOf(m node.Metric) Metric {
 func peerOf(p node.Peer) Peer {
 	out := Peer{
 		ID: text(p.ID), Name: p.Name, Direction: p.Direction, Transport: p.Transport, Path: "direct",
-		Mesh: slices.Clone(p.Mesh), Shortcut: p.Shortcut, Avoided: p.Avoided, Agent: p.Agent, Since: stamp(p.Since),
+		Mesh: slices.Clone(p.Mesh), Shortcut: p.Shortcut, Avoided: p.Avoided, Why: p.Why,
+		Agent: p.Agent, Since: stamp(p.Since),
 	}
 	if p.Relayed {
 		out.Path = "relay"

@@ -222,6 +222,7 @@ type Peer struct {
 	Mesh       []string `json:"mesh"`        // topics whose gossipsub mesh includes the peer
 	Shortcut   bool     `json:"shortcut"`    // one end has chosen the connection to shorten the push trees
 	Avoided    bool     `json:"avoided"`     // the trees use the connection only if they have no other path
+	Why        []string `json:"why"`         // what the node holds the peer for or, if nothing, how it came to be connected
 	Agent      string   `json:"agent"`
 	Since      Time     `json:"since"`
 }

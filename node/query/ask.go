@@ -227,7 +227,7 @@ func (s *Service) exchange(ctx context.Context, target peer.ID, deadline time.Ti
 		req.timeout = time.Until(deadline)
 		return s.handle(ctx, target, req), 0, nil
 	}
-	stream, temporary, release, err := s.open(ctx, target, req.id)
+	stream, temporary, release, err := s.open(ctx, target)
 	defer release()
 	if err != nil {
 		return response{}, 0, err

@@ -5,7 +5,6 @@ package query
 import (
 	"context"
 	"errors"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -17,7 +16,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -38,8 +37,8 @@ var errNotConnected = errors.New("no connection to the member could be opened in
 
 // open opens a stream to target, dialling it if necessary. The caller must call release after the exchange, even if open failed. If the
 // connection is new and the host has too many to keep it, temporary is true and release closes it.
-func (s *Service) open(ctx context.Context, target peer.ID, id uint64) (_ network.Stream, temporary bool, release func(), _ error) {
-	unprotect := s.protect(target, strconv.FormatUint(id, 16))
+func (s *Service) open(ctx context.Context, target peer.ID) (_ network.Stream, temporary bool, release func(), _ error) {
+	unprotect := conns.Hold(s.host, conns.Request, target)
 	if s.host.Network().Connectedness(target) != network.NotConnected {
 		stream, err := s.replica.Stream(ctx, target, s.protocol)
 		return stream, false, unprotect, err
@@ -61,7 +60,7 @@ func (s *Service) open(ctx context.Context, target peer.ID, id uint64) (_ networ
 		}
 		return stream, true, func() {
 			unprotect()
-			s.hangUp(target)
+			conns.HangUp(s.host, target)
 			<-s.dials
 		}, err
 	}
@@ -92,20 +91,8 @@ func (s *Service) dial(ctx context.Context, target peer.ID) (_ network.Stream, a
 
 // dialOnce opens a stream regardless of the backoff of earlier dials, which would hide a member that has just come back.
 func (s *Service) dialOnce(ctx context.Context, target peer.ID) (network.Stream, error) {
-	redial.ClearBackoff(s.host, target)
+	conns.ClearBackoff(s.host, target)
 	return s.replica.Stream(ctx, target, s.protocol)
-}
-
-// hangUp closes the connections that this node has opened to p, unless something else uses them.
-func (s *Service) hangUp(p peer.ID) {
-	if s.host.ConnManager().IsProtected(p, "") {
-		return
-	}
-	for _, c := range s.host.Network().ConnsToPeer(p) {
-		if c.Stat().Direction == network.DirOutbound {
-			_ = c.Close()
-		}
-	}
 }
 
 // explain turns the error of an exchange into a reason and one line of text.

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 )
 
@@ -46,7 +47,7 @@ type call struct {
 // serve handles one stream, which carries one request and one response.
 func (s *Service) serve(stream network.Stream) {
 	from := stream.Conn().RemotePeer()
-	defer s.protect(from, stream.ID())()
+	defer conns.Hold(s.host, conns.Request, from)()
 	_ = stream.SetReadDeadline(time.Now().Add(ioTimeout))
 	req, err := readRequest(stream)
 	if err != nil {
@@ -63,13 +64,6 @@ func (s *Service) serve(stream network.Stream) {
 		return
 	}
 	_ = stream.Close()
-}
-
-// protect keeps the connections to p from being trimmed until the returned function is called. use must be unique among concurrent calls.
-func (s *Service) protect(p peer.ID, use string) (release func()) {
-	tag := "p2pnode/query/" + use
-	s.host.ConnManager().Protect(p, tag)
-	return func() { s.host.ConnManager().Unprotect(p, tag) }
 }
 
 // handle returns the response to a request from a peer or from this node.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	manet "github.com/multiformats/go-multiaddr/net"
@@ -18,11 +17,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// These tags protect peers in the connection manager, whose limits are meant for nodes.
-const (
-	Tag           = "p2pnode/reader"
-	subscriberTag = "p2pnode/subscriber"
-)
+// Holder keeps the peers that have a slot from being trimmed by the connection manager, whose limits are meant for nodes.
+// *conns.Claim implements it.
+type Holder interface {
+	Hold(peer.ID)
+	Release(peer.ID)
+}
 
 // All are guesses.
 const (
@@ -36,9 +36,8 @@ const (
 
 // Pool holds the slots of readers and their shared budgets. It is safe for concurrent use.
 type Pool struct {
-	max         int
-	tag         string
-	connections connmgr.ConnManager
+	max    int
+	holder Holder
 
 	rumors, total *rate.Limiter       // of bytes
 	bulk          *semaphore.Weighted // of bytes: see Bulk
@@ -62,23 +61,16 @@ type Slot struct {
 }
 
 // New returns a pool for at most limit readers. Rumors may use seven eighths of bytesPerSecond, and syncs get what they leave.
-func New(limit, bytesPerSecond int, connections connmgr.ConnManager) *Pool {
+func New(limit, bytesPerSecond int, holder Holder) *Pool {
 	limiter := func(perSecond int) *rate.Limiter {
 		return rate.NewLimiter(rate.Limit(perSecond), max(perSecond, wire.MaxFrame))
 	}
 	p := &Pool{
-		max: limit, tag: Tag, connections: connections, rumors: limiter(bytesPerSecond / 8 * 7), total: limiter(bytesPerSecond),
+		max: limit, holder: holder, rumors: limiter(bytesPerSecond / 8 * 7), total: limiter(bytesPerSecond),
 		bulk: semaphore.NewWeighted(bulkBytes), work: make(chan time.Time, 1), slots: map[peer.ID][]*Slot{},
 		circuits: map[*circuit]struct{}{}, reachedAt: map[*Limit]time.Time{},
 	}
 	p.work <- time.Time{}
-	return p
-}
-
-// NewForSubscribers returns a pool for at most limit admitted peers that only listen. It has slots, but no budgets.
-func NewForSubscribers(limit int, connections connmgr.ConnManager) *Pool {
-	p := New(limit, 0, connections)
-	p.tag = subscriberTag
 	return p
 }
 
@@ -118,7 +110,7 @@ func (p *Pool) Add(c network.Conn, syncs bool) (isNew bool, refusal *Limit) {
 		return false, refusal
 	}
 	p.slots[id], p.taken = append(p.slots[id], slot), p.taken+1
-	p.connections.Protect(id, p.tag)
+	p.holder.Hold(id)
 	return true, nil
 }
 
@@ -155,7 +147,7 @@ func (p *Pool) Remove(match func(*Slot) bool) (removed []network.Conn) {
 		})
 		if len(p.slots[id]) == 0 {
 			delete(p.slots, id)
-			p.connections.Unprotect(id, p.tag)
+			p.holder.Release(id)
 		}
 	}
 	p.taken -= len(removed)

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
@@ -27,7 +26,7 @@ func (c *conn) RemoteMultiaddr() multiaddr.Multiaddr {
 func (c *conn) GetStreams() []network.Stream { return make([]network.Stream, c.streams) }
 
 func TestSlotsAreBoundedInAllAndForEachPublicSubnet(t *testing.T) {
-	p := New(100, 1<<20, connmgr.NullConnMgr{})
+	p := New(100, 1<<20, noHolder{})
 	fill := func(subnet string) int {
 		for i := range 200 {
 			p.Add(&conn{ip: fmt.Sprint(subnet, i)}, true)
@@ -44,13 +43,13 @@ func TestSlotsAreBoundedInAllAndForEachPublicSubnet(t *testing.T) {
 
 func TestLimitIsReportedForAWhileUnlessNoReadersAreWanted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(1, 1<<20, connmgr.NullConnMgr{})
+		p := New(1, 1<<20, noHolder{})
 		require.False(t, p.NoteReached(LimitStreams))
 		require.True(t, p.NoteReached(LimitSubnet))
 		require.Equal(t, []*Limit{LimitSubnet}, p.Reached())
 		time.Sleep(reachedFor)
 		require.Empty(t, p.Reached())
-		require.False(t, New(0, 1<<20, connmgr.NullConnMgr{}).NoteReached(LimitReaders))
+		require.False(t, New(0, 1<<20, noHolder{}).NoteReached(LimitReaders))
 	})
 }
 
@@ -67,7 +66,7 @@ func (s sink) Close() error                { return nil }
 func TestCircuitsAreBoundedForEachMemberAndPaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate = 8 << 20
-		p, reader := New(1, rate, connmgr.NullConnMgr{}), &conn{ip: "10.0.0.1"}
+		p, reader := New(1, rate, noHolder{}), &conn{ip: "10.0.0.1"}
 		p.Add(reader, true)
 		connect := func(member peer.ID) (network.Stream, *Limit) {
 			return p.AddCircuit(&Hop{Stream: sink{conn: reader}, Target: member})
@@ -101,7 +100,7 @@ func TestCircuitsAreBoundedForEachMemberAndPaced(t *testing.T) {
 func TestRumorsUseSevenEighthsOfTheRateAndSyncsTheRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate, size, seconds = 8 << 20, 128, 20
-		p := New(1, rate, connmgr.NullConnMgr{})
+		p := New(1, rate, noHolder{})
 		ctx, stop := context.WithCancel(t.Context())
 		fetched := make(chan int)
 		go func() {
@@ -125,7 +124,7 @@ func TestRumorsUseSevenEighthsOfTheRateAndSyncsTheRest(t *testing.T) {
 }
 
 func TestEachConnectionOfAReaderHasItsOwnSlot(t *testing.T) {
-	p := New(2, 1<<20, connmgr.NullConnMgr{})
+	p := New(2, 1<<20, noHolder{})
 	tabs := []*conn{{ip: "10.0.0.1"}, {ip: "10.0.0.1"}, {ip: "10.0.0.1"}}
 	for i, tab := range tabs {
 		_, refusal := p.Add(tab, true)
@@ -139,7 +138,7 @@ func TestEachConnectionOfAReaderHasItsOwnSlot(t *testing.T) {
 
 func TestStreamsAndWorkAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, c := New(1, 1<<20, connmgr.NullConnMgr{}), &conn{ip: "10.0.0.1"}
+		p, c := New(1, 1<<20, noHolder{}), &conn{ip: "10.0.0.1"}
 		p.Add(c, true)
 		for range 2 * streamRate {
 			require.True(t, p.AllowStream(c))
@@ -157,3 +156,8 @@ func TestStreamsAndWorkAreBounded(t *testing.T) {
 		require.False(t, p.AllowStream(c))
 	})
 }
+
+type noHolder struct{}
+
+func (noHolder) Hold(peer.ID)    {}
+func (noHolder) Release(peer.ID) {}

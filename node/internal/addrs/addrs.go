@@ -16,9 +16,8 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
-
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
-	"github.com/p2pnode/p2pnode/gossipstate/gate"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // ProtocolPrefix starts every protocol id of p2pnode. The network's name follows it.
@@ -41,7 +40,7 @@ func IsNode(h host.Host, p peer.ID, network string) bool {
 // PeersExceptReaders returns the connected peers on which a node may rely.
 func PeersExceptReaders(h host.Host) []peer.ID {
 	return slices.DeleteFunc(h.Network().Peers(), func(p peer.ID) bool {
-		return h.ConnManager().IsProtected(p, gate.ReaderTag)
+		return conns.Held(h, p).Has(conns.Reader)
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -40,15 +41,15 @@ func newHosts(t *testing.T, count int) (all []host.Host) {
 // serve runs a member on h until the test ends or stop is called.
 func serve(t *testing.T, h host.Host, authority peer.ID, token *invite.Token) (s *Service, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
-	gate, err := replica.NewGate(authority)
+	g, err := replica.NewGate(authority)
 	require.NoError(t, err)
-	ps, err := pubsub.NewGossipSub(ctx, gate.Guard(h))
+	ps, err := pubsub.NewGossipSub(ctx, g.Guard(h))
 	require.NoError(t, err)
 	cfg := replica.DefaultConfig("test")
-	cfg.Gate, cfg.AdvertiseAddrs = gate, true
+	cfg.Gate, cfg.AdvertiseAddrs = g, true
 	r, err := replica.New(h, ps, cfg)
 	require.NoError(t, err)
-	s = &Service{Host: h, Gate: gate, Replica: r, Log: slog.New(slog.DiscardHandler)}
+	s = &Service{Host: h, Gate: (*gate.Gate)(g), Replica: r, Log: slog.New(slog.DiscardHandler)}
 	s.Name, s.Token = "test", token
 	s.Retire = func(ctx context.Context, id peer.ID) error {
 		_, err := r.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {

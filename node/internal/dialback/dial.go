@@ -20,6 +20,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/discovery/hostopts"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
@@ -121,7 +122,7 @@ func (d *Dial) try(ctx context.Context, h host.Host) {
 	}
 	defer identified.Close()
 	began := time.Now()
-	err = bootstrap.Dial(ctx, h, peer.AddrInfo{ID: id, Addrs: []multiaddr.Multiaddr{multiaddr.StringCast(d.Addr)}})
+	err = bootstrap.Dial(ctx, h, conns.Command, peer.AddrInfo{ID: id, Addrs: []multiaddr.Multiaddr{multiaddr.StringCast(d.Addr)}})
 	d.Seconds = time.Since(began).Seconds()
 	if failed := (*bootstrap.DialError)(nil); errors.As(err, &failed) {
 		for _, why := range failed.Failures {

@@ -17,15 +17,13 @@ import (
 	pb "github.com/libp2p/go-libp2p-kad-dht/pb"
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/host"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
-	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/multiformats/go-multihash"
 
 	"github.com/p2pnode/p2pnode/discovery/addrrank"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
@@ -51,11 +49,10 @@ type Rendezvous struct {
 	Network     string
 	Authorities []peer.ID
 	Admits      func(peer.ID) bool
-	Dial        func(context.Context, peer.AddrInfo) error
+	Dial        func(context.Context, conns.Reason, peer.AddrInfo) error
 	Found       func(peer.AddrInfo)
 	Log         *slog.Logger
 
-	visited visited
 	closest []peer.AddrInfo       // the result of the last lookup, which serves while Servers are down
 	failure atomic.Pointer[error] // of the last visit; nil before the first has ended
 }
@@ -125,35 +122,21 @@ func (r *Rendezvous) run(ctx context.Context) error {
 	}
 }
 
-// visitorHost keeps the DHT from protecting connections, and records the peers that it dials.
-type visitorHost struct {
-	host.Host
-	visited *visited
-}
-
-func (h visitorHost) Connect(ctx context.Context, p peer.AddrInfo) error {
-	h.visited.add(h.Host, p.ID)
-	return h.Host.Connect(ctx, p)
-}
-
-func (h visitorHost) NewStream(ctx context.Context, p peer.ID, ids ...protocol.ID) (network.Stream, error) {
-	h.visited.add(h.Host, p)
-	return h.Host.NewStream(ctx, p, ids...)
-}
+// visitorHost keeps the DHT from protecting connections.
+type visitorHost struct{ host.Host }
 
 func (visitorHost) ConnManager() connmgr.ConnManager { return connmgr.NullConnMgr{} }
 
 // visit announces the addresses, and reports the peers that have done the same.
 func (r *Rendezvous) visit(ctx context.Context, own []multiaddr.Multiaddr) error {
 	defer r.endStreams()
-	d, err := dht.New(visitorHost{r.Host, &r.visited}, dht.Mode(dht.ModeClient), dht.DisableAutoRefresh(), dht.Concurrency(3))
+	d, err := dht.New(visitorHost{conns.For(r.Host, conns.Rendezvous)}, dht.Mode(dht.ModeClient), dht.DisableAutoRefresh(), dht.Concurrency(3))
 	if err != nil {
 		return err
 	}
 	defer d.Close()
 	enter := func(ctx context.Context, server peer.AddrInfo) error {
-		r.visited.add(r.Host, server.ID)
-		if err := r.Dial(ctx, server); err != nil {
+		if err := r.Dial(ctx, conns.Rendezvous, server); err != nil {
 			return err
 		}
 		if !r.servesDHT(server.ID) {
@@ -257,40 +240,15 @@ func (r *Rendezvous) endStreams() {
 	}
 }
 
-// visited holds the peers that a visit has dialled.
-type visited struct{ peers sync.Map }
-
-// add records p, unless h is connected to it for another reason.
-func (v *visited) add(h host.Host, p peer.ID) {
-	if h.Network().Connectedness(p) == network.NotConnected {
-		v.peers.Store(p, time.Now())
-	}
-}
-
 // hangUp closes the connections that visits have opened and nothing uses. It is called repeatedly, because a dial can complete after
 // its visit, and a use can end. A node that needs a relay keeps the configured servers, which may become its relays.
 func (r *Rendezvous) hangUp(needsRelay bool) {
-	for key, dialled := range r.visited.peers.Range {
-		id := key.(peer.ID)
-		conns := r.Host.Network().ConnsToPeer(id)
+	for _, id := range r.Host.Network().Peers() {
 		switch {
-		case r.Admits(id):
-			r.visited.peers.Delete(id)
-		case len(conns) == 0 && time.Since(dialled.(time.Time)) > stepTimeout:
-			r.visited.peers.Delete(id)
-		case r.Host.ConnManager().IsProtected(id, ""):
+		case r.Admits(id), !conns.Origins(r.Host, id).Has(conns.Rendezvous):
 		case needsRelay && addrs.Lists(r.Servers, id):
 		default:
-			for _, c := range slices.DeleteFunc(conns, carriesCircuit) {
-				_ = c.Close() // the connection is unusable even on error
-			}
+			conns.HangUp(r.Host, id)
 		}
 	}
-}
-
-// carriesCircuit reports whether c has a relayed connection or a request for a reservation.
-func carriesCircuit(c network.Conn) bool {
-	return slices.ContainsFunc(c.GetStreams(), func(s network.Stream) bool {
-		return s.Protocol() == proto.ProtoIDv2Hop || s.Protocol() == proto.ProtoIDv2Stop
-	})
 }

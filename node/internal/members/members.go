@@ -10,6 +10,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -18,7 +19,7 @@ import (
 // Monitor watches the members of a replica.
 type Monitor struct {
 	Replica      *replica.Replica
-	Gate         *replica.Gate
+	Gate         *gate.Gate
 	MaxClockSkew time.Duration // at which it warns
 	IsOpen       func() bool   // reports whether anyone can become a member
 	phis         phiHistory

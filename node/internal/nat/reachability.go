@@ -23,6 +23,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -46,9 +47,9 @@ type Config struct {
 	HolePunching bool
 	PortMapping  bool // ask the gateway to forward the listen ports
 
-	StaticRelays []peer.AddrInfo                            // always used, whatever the reachability
-	Dial         func(context.Context, peer.AddrInfo) error // connects to a relay
-	Hidden       func(multiaddr.Multiaddr) bool             // reports whether an address must not be advertised
+	StaticRelays []peer.AddrInfo                                          // always used, whatever the reachability
+	Dial         func(context.Context, conns.Reason, peer.AddrInfo) error // connects to a relay
+	Hidden       func(multiaddr.Multiaddr) bool                           // reports whether an address must not be advertised
 
 	Interfaces      *Interfaces
 	WatchInterfaces func(ctx context.Context, check func()) // addrrank.WatchInterfaces; nil in virtual time
@@ -141,7 +142,7 @@ func (r *Manager) Attach(h host.Host) (err error) {
 	}
 	r.host.Store(&c)
 	r.redialing = newRedialingHost(c)
-	r.relays.host = h
+	r.relays.host, r.relays.held = h, conns.NewClaim(h, conns.Relay)
 	return nil
 }
 

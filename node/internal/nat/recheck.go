@@ -24,6 +24,7 @@ import (
 	"github.com/multiformats/go-multistream"
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -118,19 +119,19 @@ func (r *Manager) recheck(ctx context.Context, n network.Network) {
 // peers, come first, because others may be behind a NAT that drops packets from a new address. TCP connections need no recheck: they
 // break, and their replacements report the new address.
 func (r *Manager) observers(n network.Network) []network.Conn {
-	conns := slices.DeleteFunc(n.Conns(), func(c network.Conn) bool {
+	usable := slices.DeleteFunc(n.Conns(), func(c network.Conn) bool {
 		return c.Stat().Direction != network.DirOutbound || !publicAndDirect(c) || addrs.IsTCP(c.RemoteMultiaddr()) || !r.listensAt(c.LocalMultiaddr())
 	})
-	rand.Shuffle(len(conns), func(i, j int) { conns[i], conns[j] = conns[j], conns[i] })
+	rand.Shuffle(len(usable), func(i, j int) { usable[i], usable[j] = usable[j], usable[i] })
 	var protected, others []network.Conn
-	for _, c := range conns {
-		if (*r.host.Load()).ConnManager().IsProtected(c.RemotePeer(), "") {
+	for _, c := range usable {
+		if conns.IsProtected(*r.host.Load(), c.RemotePeer()) {
 			protected = append(protected, c)
 		} else {
 			others = append(others, c)
 		}
 	}
-	return slices.Concat(protected, others)[:min(len(conns), recheckPeers)]
+	return slices.Concat(protected, others)[:min(len(usable), recheckPeers)]
 }
 
 // observedAnew opens a second connection to p at addr, and returns the source address that p reports through identify. It dials the

@@ -11,7 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 // errRestarted is the cause with which restartDials cancels a dial.
@@ -109,6 +109,6 @@ func (h *redialingHost) restartDials() {
 	h.mu.Unlock()
 	previous.running.Wait()
 	for _, p := range h.Peerstore().PeersWithAddrs() {
-		redial.ClearBackoff(h, p)
+		conns.ClearBackoff(h, p)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -73,6 +74,7 @@ type relayKeeper struct {
 	cfg     *Config
 	punches *holePuncher
 	host    host.Host     // set by Manager.Attach
+	held    *conns.Claim  // likewise; the relays that have granted a reservation
 	emitter event.Emitter // likewise; passes the circuit addresses to the host
 	needed  atomic.Bool
 	wake    chan struct{}
@@ -107,13 +109,6 @@ func (k *relayKeeper) retryNow() {
 // run makes rounds of requests until ctx is done.
 func (k *relayKeeper) run(ctx context.Context) {
 	defer k.emitter.Close()
-	losses := &network.NotifyBundle{DisconnectedF: func(_ network.Network, c network.Conn) {
-		if k.host.ConnManager().IsProtected(c.RemotePeer(), relayTag) {
-			k.notify()
-		}
-	}}
-	k.host.Network().Notify(losses)
-	defer k.host.Network().StopNotify(losses)
 	for limit := rate.NewLimiter(1, searchBurst); limit.Wait(ctx) == nil; {
 		candidates := k.candidates(ctx)
 		k.mu.Lock()
@@ -128,6 +123,7 @@ func (k *relayKeeper) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-k.wake:
+		case <-k.held.Changed():
 		case <-time.After(wait):
 		}
 	}
@@ -189,7 +185,7 @@ func (k *relayKeeper) forget(candidates []Relay) {
 // drop stops advertising a relay. The caller must hold mu.
 func (k *relayKeeper) drop(id peer.ID) {
 	delete(k.relays, id)
-	k.host.ConnManager().Unprotect(id, relayTag)
+	k.held.Release(id)
 	k.publish()
 }
 

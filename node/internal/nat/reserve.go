@@ -20,6 +20,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -45,17 +46,17 @@ func (k *relayKeeper) reserve(ctx context.Context, r *Relay) ([]multiaddr.Multia
 	ctx, cancel := context.WithTimeout(network.WithForceDirectDial(ctx, relayTag), reserveTimeout)
 	defer cancel()
 	if len(k.directConns(r.ID)) == 0 {
-		if err := k.cfg.Dial(ctx, r.AddrInfo); err != nil {
+		if err := k.cfg.Dial(ctx, conns.Relay, r.AddrInfo); err != nil {
 			return nil, err
 		}
 	}
 	r.conns = k.directConns(r.ID)
 	granted, err := client.Reserve(network.WithNoDial(ctx, relayTag), resettingHost{k.host}, peer.AddrInfo{ID: r.ID})
 	if err != nil {
-		k.host.ConnManager().Unprotect(r.ID, relayTag)
+		k.held.Release(r.ID)
 		return nil, explainRefusal(err)
 	}
-	k.host.ConnManager().Protect(r.ID, relayTag)
+	k.held.Hold(r.ID)
 	r.due = time.Now().Add(min(max(time.Until(granted.Expiration)/2, relayBackoffMin), maxRenewal))
 
 	at := k.reachedAt(r)

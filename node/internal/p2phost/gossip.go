@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/gologshim"
 
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
@@ -41,7 +42,7 @@ const (
 // Gossip is gossipsub as a replica needs it.
 type Gossip struct {
 	*pubsub.PubSub
-	Gate      *replica.Gate // of the host; set it before Start
+	Gate      *gate.Gate // of the host; set it before Start
 	Tracer    *MeshTracer
 	Inspector replica.Inspector
 	Stop      context.CancelFunc // nil before Start

@@ -12,11 +12,13 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 
 	"github.com/p2pnode/p2pnode/discovery"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -112,10 +114,8 @@ func (s *NetworkFilter) Reason(p peer.ID) string {
 	return ""
 }
 
-func (s *NetworkFilter) drop(p peer.ID, network string) {
+func (s *NetworkFilter) drop(p peer.ID, name string) {
 	s.dropped.Add(1)
-	s.log.Info("peer belongs to another network; connection closed", "peer", p, "network", network, "code", s.code)
-	if err := s.host.Network().ClosePeer(p); err != nil {
-		s.log.Debug("closing a connection", "peer", p, "error", err)
-	}
+	s.log.Info("peer belongs to another network; connection closed", "peer", p, "network", name, "code", s.code)
+	conns.Disconnect(s.host, p, network.ConnNoError)
 }

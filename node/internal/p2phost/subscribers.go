@@ -14,7 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -34,7 +34,7 @@ const (
 // Subscribers is a pubsub.RawTracer that also feeds a MeshTracer. Pubsub must call Inspect for each RPC, and add Score to each score.
 type Subscribers struct {
 	*MeshTracer
-	Gate          *replica.Gate
+	Gate          *gate.Gate
 	host          host.Host
 	router        *pubsub.GossipSubRouter
 	valid         func(topic string) bool

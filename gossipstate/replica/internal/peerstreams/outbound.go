@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
@@ -112,7 +113,7 @@ func (out *outbound) disconnectIfEnded() {
 	select {
 	case <-out.ended:
 		if h := out.peer.host; h.mayDisconnect(out.peer.id) {
-			_ = h.Network().ClosePeer(out.peer.id) // the connections are unusable even on error
+			conns.Disconnect(h, out.peer.id, network.ConnNoError)
 		}
 	default: // another connection serves it
 	}

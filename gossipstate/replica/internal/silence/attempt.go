@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
@@ -35,7 +35,7 @@ const (
 )
 
 // ownProtocols begin the IDs of the streams that their users open again by themselves.
-var ownProtocols = []string{"/p2pnode/", "/meshsub/", "/floodsub/", "/ipfs/id/", "/ipfs/ping/", "/libp2p/"}
+var ownProtocols = []string{"/p2pnode/", "/libp2p/"}
 
 type attempt struct {
 	*Monitor
@@ -75,11 +75,11 @@ func (a attempt) run(running context.Context) {
 		a.cfg.Silent(a.conn)
 	}
 	info := peer.AddrInfo{ID: a.conn.RemotePeer(), Addrs: append(a.otherTransport(), addr)}
-	_ = a.conn.Close() // it is unusable even on error
+	why := conns.CloseDead(a.cfg.Prober.Host, a.conn)
 	if addr == nil {
 		return
 	}
-	if err := bootstrap.Dial(network.WithAllowLimitedConn(running, "silence"), a.cfg.Prober.Host, info); err != nil {
+	if err := bootstrap.Dial(network.WithAllowLimitedConn(running, "silence"), a.cfg.Prober.Host, why, info); err != nil {
 		a.cfg.Log.Debug("cannot replace a silent connection", "error", err)
 	}
 }
@@ -97,12 +97,8 @@ func (a attempt) isAnswered() bool {
 }
 
 func (a attempt) grace() time.Duration {
-	isApplications := func(s network.Stream) bool {
-		id := string(s.Protocol())
-		return id != "" && !slices.ContainsFunc(ownProtocols, func(prefix string) bool { return strings.HasPrefix(id, prefix) })
-	}
 	restsOnPingAlone := a.byPing && !a.acks.isTCP
-	if restsOnPingAlone || slices.ContainsFunc(a.conn.GetStreams(), isApplications) {
+	if restsOnPingAlone || conns.CarriesOthers(a.conn, ownProtocols...) {
 		return longGrace
 	}
 	return grace

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -133,9 +134,7 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 	key, streams, size := peer.ID(""), maxReaderStreams, uint32(maxReaderRequest)
 	if client {
 		key, streams, size = from, maxClientStreams, MaxMessage+forwardSize
-		tag := "p2pnode/consensus/" + stream.ID()
-		g.replica.Host().ConnManager().Protect(from, tag)
-		defer g.replica.Host().ConnManager().Unprotect(from, tag)
+		defer conns.Hold(g.replica.Host(), conns.Request, from)()
 	}
 	if !g.streams.admit(key, streams) {
 		return

@@ -20,7 +20,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/p2pnode/p2pnode/discovery/redial"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 )
 
 const (
@@ -31,7 +31,6 @@ const (
 	linkTimeouts = 3
 	// keepAliveTicks is the number of ticks between keep-alives.
 	keepAliveTicks = 3
-	protectTag     = "p2pnode/raft"
 )
 
 var errDeclined = errors.New("it does not take part in this group")
@@ -115,8 +114,7 @@ func (v *voter) send(m *raftpb.Message) {
 
 // maintain keeps a stream to p open until ctx ends.
 func (v *voter) maintain(ctx context.Context, p peer.ID, l *link) {
-	v.replica.Host().ConnManager().Protect(p, protectTag)
-	defer v.replica.Host().ConnManager().Unprotect(p, protectTag)
+	defer conns.Hold(v.replica.Host(), conns.Voter, p)()
 	for backoff := v.tick() / 2; ctx.Err() == nil; backoff = min(2*backoff, v.cfg.ElectionTimeout) {
 		err := v.transmit(ctx, p, l)
 		if l.err.Store(&err); l.store.Swap(0) != 0 {
@@ -132,7 +130,7 @@ func (v *voter) maintain(ctx context.Context, p peer.ID, l *link) {
 
 // redial opens a stream regardless of libp2p's dial backoff, which grows to minutes. The caller must pace its attempts.
 func (g *Group) redial(ctx context.Context, p peer.ID, id protocol.ID) (network.Stream, error) {
-	redial.ClearBackoff(g.replica.Host(), p)
+	conns.ClearBackoff(g.replica.Host(), p)
 	return g.replica.Stream(ctx, p, id)
 }
 

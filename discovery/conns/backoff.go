@@ -1,8 +1,6 @@
-// Package redial decides when a peer is dialled again. It serves the bootstrap peers, a follower's members and the candidates of discovery.
-// Which peers are wanted is up to those packages.
-//
-// Not a supported API: it may change in any release.
-package redial
+// This file holds the backoff between the dials of one peer.
+
+package conns
 
 import "time"
 

@@ -1,5 +1,5 @@
-// This file keeps a follower or reader connected to a member that is current. While it is not, a bootstrap.Dialer runs for
-// each node that it knows.
+// This file chooses the nodes that a follower or reader wants while no connected member is current. Package conns dials them, with
+// its backoff, until the follower is served again.
 
 package replica
 
@@ -16,6 +16,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -317,15 +318,12 @@ func (t *loop) startDialling(target *target) {
 		cfg.MinBackoff, cfg.MaxBackoff = slowRedial, slowRedial
 	}
 	cfg.Enough = func() bool { return true } // selects SpareBackoff for a node that is full or refuses this host
+	cfg.Reason = conns.Source
 	ctx, stop := context.WithCancel(t.tasks.ctx)
-	dialer, err := bootstrap.New(t.r.own, cfg)
-	target.stop, target.dialer = stop, dialer
-	t.tasks.spawn(func(context.Context) {
-		if err == nil {
-			err = dialer.Run(ctx)
-		}
-		if err != nil {
-			t.r.log.Warn("cannot dial a node", "peer", cfg.Addrs[0].ID, "error", err)
-		}
-	})
+	dialer, err := bootstrap.New(t.r.bare, cfg)
+	if target.stop, target.dialer = stop, dialer; err != nil {
+		t.r.log.Warn("cannot dial a node", "peer", target.info.ID, "error", err)
+		return
+	}
+	t.tasks.spawn(func(context.Context) { _ = dialer.Run(ctx) })
 }
