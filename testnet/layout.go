@@ -130,7 +130,8 @@ type Plan struct {
 	Faults Faults        `json:"faults,omitzero"` // without Paused, which each node's home records
 	Voters int           `json:"-"`               // during Up, this many of the first nodes found a consensus group
 
-	resumed bool // during Up, the nodes have run before
+	resumed  bool     // during Up, the nodes have run before
+	progress *tracker // of Up; may be nil
 }
 
 type PlannedNode struct {

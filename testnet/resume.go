@@ -94,6 +94,7 @@ func (l Layout) startTogether(ctx context.Context, p Plan) (children []*Child, e
 		if p.Nodes[i].ID, err = c.Ready(ctx); err != nil {
 			return nil, err
 		}
+		p.progress.nodeReady()
 	}
 	return children, nil
 }

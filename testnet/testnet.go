@@ -41,10 +41,14 @@ const (
 
 // Options select a testnet and configure how it runs. The zero value selects the testnet "default" and runs the calling program.
 type Options struct {
-	Name     string        // 1 to 24 characters of [a-z0-9-]; "" means DefaultName
-	Dir      string        // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
-	Binary   string        // the p2pnode binary to run; "" means the calling program
-	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means defaultDeadline
+	Name   string // 1 to 24 characters of [a-z0-9-]; "" means DefaultName
+	Dir    string // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
+	Binary string // the p2pnode binary to run; "" means the calling program
+
+	// Deadline is how long Up and Restart wait for the nodes to be ready and agree. With 0, they give up after 30 s without progress.
+	Deadline time.Duration
+	// Progress is called whenever Up has made progress, by one goroutine at a time. It may be nil.
+	Progress func(Progress)
 
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
 	Voters      int  // Up makes this many of the first nodes the voters of a consensus group, and waits for its leader; 0 means no group
@@ -197,7 +201,7 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 
 // startAgain starts node i of a testnet that is already up, and waits until it is ready.
 func (l Layout) startAgain(ctx context.Context, o Options, p Plan, i int) (Node, error) {
-	ctx, cancel := o.withDeadline(ctx)
+	ctx, _, cancel := o.withDeadline(ctx, 1)
 	defer cancel()
 	c, err := l.Spawn(p.Nodes[i], l.Bootstraps(p, i))
 	if err != nil {

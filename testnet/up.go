@@ -17,13 +17,15 @@ import (
 )
 
 const (
-	pollReady     = 20 * time.Millisecond // a refused dial of a socket costs about 50 us
-	pollAgreement = 50 * time.Millisecond // a poll costs each node about 1 ms
-	leaveGrace    = 8 * time.Second       // a leaving node waits up to 5 s for its peers to learn of it
-	downGrace     = 2 * time.Second       // when all nodes leave together no peer remains to be notified, and their files are deleted anyway
-	cleanupGrace  = time.Second           // a testnet that failed to start needs no graceful shutdown
-	logTail       = 8                     // lines of a log that an error shows
-	tailsShown    = 3                     // logs that an error shows
+	pollReady     = 20 * time.Millisecond  // a refused dial of a socket costs about 50 us
+	pollSlowNode  = 250 * time.Millisecond // a node that takes long is short of CPU time, which each poll takes away
+	pollAgreement = 50 * time.Millisecond
+	pollPerNode   = 8 * time.Millisecond // a poll costs each node about 1 ms
+	leaveGrace    = 8 * time.Second      // a leaving node waits up to 5 s for its peers to learn of it
+	downGrace     = 2 * time.Second      // when all nodes leave together no peer remains to be notified, and their files are deleted anyway
+	cleanupGrace  = time.Second          // a testnet that failed to start needs no graceful shutdown
+	logTail       = 8                    // lines of a log that an error shows
+	tailsShown    = 3                    // logs that an error shows
 )
 
 // Up starts a testnet of n nodes, and returns when all of them see n live members and have the same state. If the testnet exists and
@@ -68,24 +70,14 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 	}
 	p.Voters, p.resumed = o.Voters, p.Nodes[0].ID != ""
 
-	runCtx, cancel := o.withDeadline(ctx)
+	runCtx, progress, cancel := o.withDeadline(ctx, len(p.Nodes))
 	defer cancel()
+	p.progress = progress
 	nodes, err := l.BringUp(runCtx, p)
 	if err != nil {
 		return Report{}, errors.Join(err, l.abandon(ctx.Err() != nil && !resumes))
 	}
 	return Report{Name: l.Name, Nodes: nodes, Took: time.Since(began), Resumed: p.resumed}, nil
-}
-
-// errDeadline is the cause when Options.Deadline, not the caller's context, ended the wait.
-var errDeadline = errors.New("the testnet's deadline passed")
-
-func (o Options) withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	d := o.Deadline
-	if d == 0 {
-		d = defaultDeadline
-	}
-	return context.WithTimeoutCause(ctx, d, errDeadline)
 }
 
 // Prepare creates the directory of a new testnet, with homes and ports for n nodes.
@@ -126,7 +118,9 @@ func (l Layout) start(ctx context.Context, p Plan) ([]*Child, error) {
 			return err
 		}
 		children[i] = c
-		p.Nodes[i].ID, err = c.Ready(ctx)
+		if p.Nodes[i].ID, err = c.Ready(ctx); err == nil {
+			p.progress.nodeReady()
+		}
 		return err
 	}
 	if err := run(0); err != nil {
@@ -148,11 +142,12 @@ func (l Layout) start(ctx context.Context, p Plan) ([]*Child, error) {
 
 // Converge waits until all nodes agree.
 func (l Layout) Converge(ctx context.Context, p Plan, children []*Child) ([]Node, error) {
-	tick := time.NewTicker(pollAgreement)
-	defer tick.Stop()
-	for {
-		if nodes, err := l.survey(ctx, p); err == nil && len(p.odd(nodes)) == 0 && l.founded(ctx, p) {
-			return nodes, nil
+	for pause := max(pollAgreement, time.Duration(len(children))*pollPerNode); ; {
+		if nodes, err := l.survey(ctx, p); err == nil {
+			odd := len(p.odd(nodes))
+			if p.progress.surveyed(nodes, odd); odd == 0 && l.founded(ctx, p) {
+				return nodes, nil
+			}
 		}
 		if i := slices.IndexFunc(children, (*Child).Ended); i >= 0 {
 			return nil, children[i].failed()
@@ -163,7 +158,7 @@ func (l Layout) Converge(ctx context.Context, p Plan, children []*Child) ([]Node
 				return nil, ctx.Err()
 			}
 			return l.disagreement(context.WithoutCancel(ctx), p)
-		case <-tick.C:
+		case <-time.After(pause):
 		}
 	}
 }
@@ -292,10 +287,8 @@ func (l Layout) SpawnBy(start func(*exec.Cmd) error, n PlannedNode, bootstrap []
 
 // Ready waits until the node is ready, and returns its peer ID.
 func (c *Child) Ready(ctx context.Context) (id string, err error) {
-	tick := time.NewTicker(pollReady)
-	defer tick.Stop()
 	why := errors.New("it was never queried")
-	for {
+	for began := time.Now(); ; {
 		n := Node{API: c.l.Socket(c.Name)}
 		err := c.l.ready(ctx, n)
 		if err == nil {
@@ -312,7 +305,7 @@ func (c *Child) Ready(ctx context.Context) (id string, err error) {
 			return "", c.failed()
 		case <-ctx.Done():
 			return "", c.late(ctx, why)
-		case <-tick.C:
+		case <-time.After(min(pollReady+time.Since(began)/8, pollSlowNode)):
 		}
 	}
 }

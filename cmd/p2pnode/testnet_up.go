@@ -1,7 +1,10 @@
 package main
 
 import (
+	"context"
+	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,7 +23,8 @@ func (a *app) testnetUpCommand(o *testnet.Options) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "up -n N",
 		Short: "Start N nodes and wait until they converge",
-		Long: `Start N nodes as separate processes on free loopback ports, and wait until all of them hold the same state.
+		Long: `Start N nodes as separate processes on free loopback ports, and wait until all of them hold the same state. Without
+--timeout, it waits for as long as the nodes make progress, and gives up after 30 s without any.
 
 A testnet that is stopped, as after a reboot, is resumed with its data and settings, and without its faults. It keeps its number of
 nodes, unless -n is higher. Only 'p2pnode testnet down' erases a testnet.
@@ -39,7 +43,7 @@ itself chooses the profile, the names and the addresses.`,
 			if stopped, err := testnet.List(*o); err == nil && len(stopped) > 0 && !c.Flags().Changed("nodes") {
 				n = len(stopped)
 			}
-			r, err := testnet.Up(c.Context(), a.testnetOptions(o), n)
+			r, err := a.upWithProgress(c.Context(), a.testnetOptions(o), n)
 			if err != nil {
 				return err
 			}
@@ -52,6 +56,18 @@ itself chooses the profile, the names and the addresses.`,
 	c.Flags().BoolVar(&o.Browsers, "browsers", false, "listen on WebSocket, WebTransport and WebRTC too")
 	c.Flags().StringArrayVar(&assignments, "set", nil, "give all nodes a setting, as `KEY=VALUE`; repeatable")
 	return c
+}
+
+// upWithProgress calls testnet.Up. On a terminal, one line shows its progress until it ends.
+func (a *app) upWithProgress(ctx context.Context, o testnet.Options, n int) (testnet.Report, error) {
+	const clearLine = "\r\x1b[K"
+	if isTerminal(a.err) && os.Getenv("TERM") != "dumb" && !a.quiet {
+		o.Progress = func(p testnet.Progress) {
+			fmt.Fprintf(a.err, clearLine+"%d of %d nodes are ready, and %d agree", p.Ready, p.Nodes, p.Agreeing)
+		}
+		defer fmt.Fprint(a.err, clearLine)
+	}
+	return testnet.Up(ctx, o, n)
 }
 
 // testnetSettings are the settings that a testnet chooses itself.

@@ -64,9 +64,9 @@ func (h *Health) notReady() error {
 }
 
 func (s *Server) registerHealth(api huma.API) {
-	huma.Register(api, probeOperation(api, "livez", "Liveness probe: returns 503 if the node's event loop is stuck, regardless of the network"), s.livez)
-	huma.Register(api, probeOperation(api, "readyz", "Readiness probe: returns 503 with the failed checks if the node is not ready"), s.readyz)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
+	route(api, probeOperation(api, "livez", "Liveness probe: returns 503 if the node's event loop is stuck, regardless of the network"), s.livez)
+	route(api, probeOperation(api, "readyz", "Readiness probe: returns 503 with the failed checks if the node is not ready"), s.readyz)
+	route(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
 }
 
 // probeOperation describes a route that responds with a Health, and with the status 503 if a check fails.

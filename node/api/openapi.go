@@ -39,9 +39,8 @@ func operation(api huma.API, method, path, id, summary string) huma.Operation {
 	}
 }
 
-// serveOpenAPI serves the OpenAPI description of the registered operations. It encodes the document once, on the first
-// request, because that takes 15 ms of CPU time and is rarely needed. huma's own handler would do so without
-// synchronization.
+// serveOpenAPI serves the OpenAPI description of the registered operations. It encodes the document once. huma's own
+// handler would do so without synchronization.
 func serveOpenAPI(mux *http.ServeMux, api huma.API) {
 	describeServer(api)
 	doc := api.OpenAPI()

@@ -95,7 +95,7 @@ type AccessOutcome struct {
 }
 
 func (s *Server) registerAccess(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/access", "access", "Get the access list"),
+	route(api, operation(api, http.MethodGet, "/v1/access", "access", "Get the access list"),
 		func(ctx context.Context, _ *struct{}) (*output[AccessList], error) {
 			l, err := s.node.Replica().Access(ctx)
 			if err != nil {
@@ -103,11 +103,11 @@ func (s *Server) registerAccess(api huma.API) {
 			}
 			return &output[AccessList]{accessListOf(l)}, nil
 		})
-	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
+	route(api, operation(api, http.MethodPost, "/v1/access", "access-change",
 		"Change the access list on an authority; without authorities, any member can grant, and can forget for itself"), s.changeAccess)
-	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
-	huma.Register(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
-	huma.Register(api, operation(api, http.MethodPost, secretPath, "access-secret",
+	route(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
+	route(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
+	route(api, operation(api, http.MethodPost, secretPath, "access-secret",
 		"Change the network's secret, or make the network private, on any member"), s.changeSecret)
 	s.registerInvites(api)
 	s.registerLink(api)

@@ -96,8 +96,8 @@ func refusedPeerOf(p replica.RefusedPeer) RefusedPeer {
 }
 
 func (s *Server) registerInvites(api huma.API) {
-	huma.Register(api, operation(api, http.MethodPost, invitesPath, "invite-create", "Create an invite, on an authority"), s.createInvite)
-	huma.Register(api, operation(api, http.MethodDelete, invitesPath+"/{id}", "invite-revoke", "Revoke an invite, on an authority"), s.revokeInvite)
+	route(api, operation(api, http.MethodPost, invitesPath, "invite-create", "Create an invite, on an authority"), s.createInvite)
+	route(api, operation(api, http.MethodDelete, invitesPath+"/{id}", "invite-revoke", "Revoke an invite, on an authority"), s.revokeInvite)
 }
 
 type createInviteInput struct{ Body InviteRequest }

@@ -26,10 +26,10 @@ func (s *Server) registerAggregates(api huma.API) {
 	const path = "/v1/aggregates/{name}"
 	set := operation(api, http.MethodPut, path, "aggregate-set", "Report this node's value of a gauge")
 	set.MaxBodyBytes = maxGaugeBody
-	huma.Register(api, set, s.setGauge)
-	huma.Register(api, operation(api, http.MethodDelete, path, "aggregate-delete", "Withdraw this node's value of a gauge"), s.deleteGauge)
-	huma.Register(api, operation(api, http.MethodGet, path, "aggregate", "Get the aggregate of a gauge over the live members"), s.aggregate)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/aggregates", "aggregates", "List the aggregates of all gauges"), s.aggregates)
+	route(api, set, s.setGauge)
+	route(api, operation(api, http.MethodDelete, path, "aggregate-delete", "Withdraw this node's value of a gauge"), s.deleteGauge)
+	route(api, operation(api, http.MethodGet, path, "aggregate", "Get the aggregate of a gauge over the live members"), s.aggregate)
+	route(api, operation(api, http.MethodGet, "/v1/aggregates", "aggregates", "List the aggregates of all gauges"), s.aggregates)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/aggregates/{name}", "aggregate-watch",
 		"Stream the aggregate of a gauge, at most twice per second"), map[string]any{eventAggregate: Aggregate{}}, s.watchAggregate)
 }

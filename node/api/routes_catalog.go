@@ -27,11 +27,11 @@ const (
 )
 
 func (s *Server) registerCatalog(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/services", "services", "List the instances of all services"),
+	route(api, operation(api, http.MethodGet, "/v1/services", "services", "List the instances of all services"),
 		func(ctx context.Context, in *ServiceParams) (*output[ServiceInstances], error) {
 			return s.listService(ctx, &serviceInput{ServiceParams: *in})
 		})
-	huma.Register(api, operation(api, http.MethodGet, "/v1/services/{name}", "service", "List the instances of one service"), s.listService)
+	route(api, operation(api, http.MethodGet, "/v1/services/{name}", "service", "List the instances of one service"), s.listService)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/services", "services-watch",
 		"Stream the list of instances, at most ten times per second"), map[string]any{eventServices: ServiceInstances{}}, s.watchServices)
 }

@@ -49,13 +49,13 @@ type voterInput struct {
 
 func (s *Server) registerConsensus(api huma.API) {
 	plain := func(method, path, id, summary string, act func(*consensus.Client, context.Context) error) {
-		huma.Register(api, operation(api, method, consensusPath+path, id, summary),
+		route(api, operation(api, method, consensusPath+path, id, summary),
 			func(ctx context.Context, _ *struct{}) (*output[ConsensusStatus], error) {
 				return s.operateGroup(func(c *consensus.Client) error { return act(c, ctx) })
 			})
 	}
 	voter := func(method, id, summary string, act func(*consensus.Client, context.Context, peer.ID) error) {
-		huma.Register(api, operation(api, method, consensusPath+"/voters/{peer}", id, summary),
+		route(api, operation(api, method, consensusPath+"/voters/{peer}", id, summary),
 			func(ctx context.Context, in *voterInput) (*output[ConsensusStatus], error) {
 				return s.operateGroup(func(c *consensus.Client) error {
 					if err := s.checkUnambiguous(ctx, in.Peer); err != nil {

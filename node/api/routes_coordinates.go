@@ -35,9 +35,9 @@ type RTT struct {
 }
 
 func (s *Server) registerCoordinates(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/coordinates", "coordinates",
+	route(api, operation(api, http.MethodGet, "/v1/coordinates", "coordinates",
 		"List the members that have measured a network coordinate, sorted by ID"), s.coordinates)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/rtt", "rtt", "Estimate the round-trip time between two members"), s.rtt)
+	route(api, operation(api, http.MethodGet, "/v1/rtt", "rtt", "Estimate the round-trip time between two members"), s.rtt)
 }
 
 func (s *Server) coordinates(ctx context.Context, _ *struct{}) (*output[Page[Coordinate]], error) {

@@ -32,7 +32,7 @@ func (s *Server) registerExport(api huma.API) {
 	export := operation(api, http.MethodGet, "/v1/export", "state-export",
 		"Export every owner's signed state as NDJSON that can be verified offline")
 	export.Responses["200"] = &huma.Response{Description: "p2pnode.export/v1, p2pnode.update/v1 for each owner, p2pnode.export-end/v1", Content: lines}
-	huma.Register(api, export, s.export)
+	route(api, export, s.export)
 	load := operation(api, http.MethodPost, "/v1/import", "state-import",
 		"Import an export: verify each line and apply it like an update from a peer, or with adopt write its keys as this node's own")
 	load.RequestBody = &huma.RequestBody{Required: true, Content: lines}
@@ -42,7 +42,7 @@ func (s *Server) registerExport(api huma.API) {
 			Schema: api.OpenAPI().Components.Schemas.Schema(importReportType, true, ""),
 		}},
 	}
-	huma.Register(api, load, s.load)
+	route(api, load, s.load)
 }
 
 type exportInput struct {

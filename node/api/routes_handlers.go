@@ -38,7 +38,7 @@ type HandlerStatus struct {
 }
 
 func (s *Server) registerHandlers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/handlers", "handlers", "List the configured handlers and their counters"),
+	route(api, operation(api, http.MethodGet, "/v1/handlers", "handlers", "List the configured handlers and their counters"),
 		func(context.Context, *struct{}) (*output[Page[HandlerStatus]], error) {
 			return &output[Page[HandlerStatus]]{Page[HandlerStatus]{Items: list(s.node.Handlers(), handlerStatusOf)}}, nil
 		})

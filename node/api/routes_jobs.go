@@ -31,11 +31,11 @@ func (s *Server) registerJobs(api huma.API) {
 	submit := operation(api, http.MethodPost, "/v1/jobs", "job-submit", "Submit a job")
 	submit.DefaultStatus = http.StatusAccepted
 	submit.MaxBodyBytes = maxJobBody
-	huma.Register(api, submit, s.submitJob)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs, oldest first"), s.jobs)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "Get one job"), s.job)
-	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/jobs/{id}", "job-remove", "Remove a finished job that this node submitted"), s.removeJob)
+	route(api, submit, s.submitJob)
+	route(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs, oldest first"), s.jobs)
+	route(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "Get one job"), s.job)
+	route(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
+	route(api, operation(api, http.MethodDelete, "/v1/jobs/{id}", "job-remove", "Remove a finished job that this node submitted"), s.removeJob)
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
 		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{eventJob: Job{}}, s.watchJob)
 	s.registerWorkers(api)

@@ -48,9 +48,9 @@ type JobResult struct {
 }
 
 func (s *Server) registerResults(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}/results", "job-results",
+	route(api, operation(api, http.MethodGet, "/v1/jobs/{id}/results", "job-results",
 		"List the outputs and failures of a job in the order of its input"), s.jobResults)
-	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/retry", "job-retry",
+	route(api, operation(api, http.MethodPost, "/v1/jobs/{id}/retry", "job-retry",
 		"Continue a failed or cancelled job that this node submitted"), s.retryJob)
 }
 

@@ -20,22 +20,21 @@ import (
 )
 
 func (s *Server) registerLocks(api huma.API) {
-	huma.Register(api, operation(api, http.MethodPost, "/v1/sessions", "session-open", "Open a session, which holds locks for as long as it is renewed"),
+	route(api, operation(api, http.MethodPost, "/v1/sessions", "session-open", "Open a session, which holds locks for as long as it is renewed"),
 		withConsensus(s, openSession))
-	huma.Register(api, operation(api, http.MethodPost, sessionPath+"{id}/renew", "session-renew", "Renew a session, and list its locks"),
+	route(api, operation(api, http.MethodPost, sessionPath+"{id}/renew", "session-renew", "Renew a session, and list its locks"),
 		withConsensus(s, renewSession))
-	huma.Register(api, operation(api, http.MethodDelete, sessionPath+"{id}", "session-close", "End a session and release its locks"),
+	route(api, operation(api, http.MethodDelete, sessionPath+"{id}", "session-close", "End a session and release its locks"),
 		withConsensus(s, closeSession))
-	huma.Register(api, operation(api, http.MethodGet, "/v1/locks", "lock-list", "List the holders of all locks, sorted by name and token"), withConsensus(s, listLocks))
-	huma.Register(api, operation(api, http.MethodGet, lockPath+"{name}", "lock-get", "Get a lock and its oldest holder"), withConsensus(s, getLock))
+	route(api, operation(api, http.MethodGet, "/v1/locks", "lock-list", "List the holders of all locks, sorted by name and token"), withConsensus(s, listLocks))
+	route(api, operation(api, http.MethodGet, lockPath+"{name}", "lock-get", "Get a lock and its oldest holder"), withConsensus(s, getLock))
 	acquire := operation(api, http.MethodPut, lockPath+"{name}", "lock-acquire",
 		"Take a lock or join its queue, and renew the session; the request body is the lock's value of at most 128 bytes")
 	acquire.MaxBodyBytes = 64 << 10 // above the limit of a value, so that the error comes from the check that names it
 	acquire.RequestBody = &huma.RequestBody{}
-	huma.Register(api, acquire, withConsensus(s, acquireLock))
-	acquire.RequestBody.Required = false
-	huma.Register(api, operation(api, http.MethodDelete, lockPath+"{name}", "lock-release", "Release a lock, or leave its queue"), withConsensus(s, releaseLock))
-	huma.Register(api, operation(api, http.MethodPost, lockPath+"{name}/break", "lock-break", "Refuse the holder's renewals, so that the lock is freed when its TTL ends"),
+	route(api, acquire, withConsensus(s, acquireLock))
+	route(api, operation(api, http.MethodDelete, lockPath+"{name}", "lock-release", "Release a lock, or leave its queue"), withConsensus(s, releaseLock))
+	route(api, operation(api, http.MethodPost, lockPath+"{name}/break", "lock-break", "Refuse the holder's renewals, so that the lock is freed when its TTL ends"),
 		withConsensus(s, breakLock))
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/locks", "lock-watch", "Stream the holders of locks, starting with the present ones"),
 		map[string]any{eventLock: Lock{}, EventGap: Gap{}}, s.watchLocks)

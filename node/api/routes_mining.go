@@ -71,9 +71,9 @@ type mineInput struct {
 }
 
 func (s *Server) registerMining(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/mining", "miners",
+	route(api, operation(api, http.MethodGet, "/v1/mining", "miners",
 		"List this node's mining, and then that of the other nodes that are mining"), s.miners)
-	huma.Register(api, operation(api, http.MethodPut, "/v1/mining", "mine", "Set the block headers that the workers search for the next 5 s"), s.mine)
+	route(api, operation(api, http.MethodPut, "/v1/mining", "mine", "Set the block headers that the workers search for the next 5 s"), s.mine)
 }
 
 func (s *Server) miners(ctx context.Context, in *minersInput) (*output[Page[Miner]], error) {

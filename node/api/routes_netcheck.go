@@ -15,7 +15,7 @@ import (
 const netcheckTimeout = 45 * time.Second
 
 func (s *Server) registerNetcheck(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/netcheck", "netcheck-last", "Get the result of the last netcheck"),
+	route(api, operation(api, http.MethodGet, "/v1/netcheck", "netcheck-last", "Get the result of the last netcheck"),
 		func(context.Context, *struct{}) (*output[node.Netcheck], error) {
 			last := s.netcheck.Load()
 			if last == nil {
@@ -23,7 +23,7 @@ func (s *Server) registerNetcheck(api huma.API) {
 			}
 			return &output[node.Netcheck]{*last}, nil
 		})
-	huma.Register(api, operation(api, http.MethodPost, "/v1/netcheck", "netcheck", "Diagnose connectivity to and from the node"),
+	route(api, operation(api, http.MethodPost, "/v1/netcheck", "netcheck", "Diagnose connectivity to and from the node"),
 		s.runNetcheck)
 }
 

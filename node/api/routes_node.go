@@ -56,16 +56,16 @@ type stopInput struct {
 }
 
 func (s *Server) registerNode(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/status", "status", "Get a summary of the node's status"), s.status)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/node", "node", "Get the node's identity and addresses"),
+	route(api, operation(api, http.MethodGet, "/v1/status", "status", "Get a summary of the node's status"), s.status)
+	route(api, operation(api, http.MethodGet, "/v1/node", "node", "Get the node's identity and addresses"),
 		s.nodeInfo)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/version", "version", "Get the build and protocol versions"),
+	route(api, operation(api, http.MethodGet, "/v1/version", "version", "Get the build and protocol versions"),
 		func(context.Context, *struct{}) (*output[Version], error) {
 			return &output[Version]{versionOf(s.node.Info())}, nil
 		})
 	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and exit")
 	stop.DefaultStatus = http.StatusAccepted
-	huma.Register(api, stop, func(ctx context.Context, in *stopInput) (*output[Health], error) {
+	route(api, stop, func(ctx context.Context, in *stopInput) (*output[Health], error) {
 		if in.Drain {
 			if err := s.drainAll(ctx); err != nil {
 				return nil, s.failJob(err, "")
@@ -118,8 +118,8 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 }
 
 func (s *Server) registerMembers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/members", "members", "List the members of the network, sorted by ID"), s.members)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/members/{id}", "member", "Get one member and its status history"), s.member)
+	route(api, operation(api, http.MethodGet, "/v1/members", "members", "List the members of the network, sorted by ID"), s.members)
+	route(api, operation(api, http.MethodGet, "/v1/members/{id}", "member", "Get one member and its status history"), s.member)
 }
 
 type membersInput struct {

@@ -44,9 +44,9 @@ type peerAddress struct {
 }
 
 func (s *Server) registerPeers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/peers", "peers", "List the connected peers, sorted by ID"), s.listPeers)
-	huma.Register(api, operation(api, http.MethodPost, "/v1/peers", "peer-connect", "Connect to a peer, ignoring any dial backoff"), s.connect)
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/peers/{id}", "peer-disconnect",
+	route(api, operation(api, http.MethodGet, "/v1/peers", "peers", "List the connected peers, sorted by ID"), s.listPeers)
+	route(api, operation(api, http.MethodPost, "/v1/peers", "peer-connect", "Connect to a peer, ignoring any dial backoff"), s.connect)
+	route(api, operation(api, http.MethodDelete, "/v1/peers/{id}", "peer-disconnect",
 		"Close the connections to a peer; the node may reconnect automatically"), s.disconnect)
 	registerStream(api, operation(api, http.MethodPost, "/v1/peers/{id}/ping", "peer-ping", "Ping a peer and report the path of each reply"),
 		map[string]any{eventPong: Pong{}}, s.ping)

@@ -85,14 +85,14 @@ type Diagnostics struct {
 }
 
 func (s *Server) registerProcess(api huma.API) {
-	huma.Register(api, operation(api, http.MethodPost, reloadPath, "reload", "Read the configuration again and apply it"), s.reload)
-	huma.Register(api, operation(api, http.MethodGet, logLevelsPath, "log-levels", "Get the log levels"),
+	route(api, operation(api, http.MethodPost, reloadPath, "reload", "Read the configuration again and apply it"), s.reload)
+	route(api, operation(api, http.MethodGet, logLevelsPath, "log-levels", "Get the log levels"),
 		func(ctx context.Context, _ *struct{}) (*output[LogLevels], error) {
 			return s.logLevels(ctx, &logLevelsInput{})
 		})
-	huma.Register(api, operation(api, http.MethodPatch, logLevelsPath, "log-levels-change", "Change the log levels until the next reload or start"), s.logLevels)
-	huma.Register(api, operation(api, http.MethodGet, debugPath, "debug", "Get the settings, the recent log and profiles of the process"), s.diagnostics)
-	huma.Register(api, operation(api, http.MethodGet, settingsPath, "config", "Get the settings in effect, and their origins"), s.settings)
+	route(api, operation(api, http.MethodPatch, logLevelsPath, "log-levels-change", "Change the log levels until the next reload or start"), s.logLevels)
+	route(api, operation(api, http.MethodGet, debugPath, "debug", "Get the settings, the recent log and profiles of the process"), s.diagnostics)
+	route(api, operation(api, http.MethodGet, settingsPath, "config", "Get the settings in effect, and their origins"), s.settings)
 }
 
 func notOffered() *Error {

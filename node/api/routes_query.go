@@ -65,7 +65,6 @@ func (s *Server) registerQueries(api huma.API) {
 	op.MaxBodyBytes = query.MaxPayload
 	op.RequestBody = &huma.RequestBody{}
 	registerStream(api, op, map[string]any{eventAnswer: QueryAnswer{}, eventQueryDone: QuerySummary{}}, s.query)
-	op.RequestBody.Required = false // the payload may be empty
 }
 
 type queryInput struct {

@@ -22,12 +22,12 @@ import (
 )
 
 func (s *Server) registerRings(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/rings", "rings", "List the rings that have members"), s.rings)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/rings/{name}", "ring", "Get a ring's members and their shares"), s.ringStatus)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/rings/{name}/keys/{key...}", "ring-lookup", "Get the members that are responsible for a key"), s.lookupRing)
-	huma.Register(api, operation(api, http.MethodPut, "/v1/rings/{name}/self", "ring-join", "Join a ring, or replace this node's options in it"), s.joinRing)
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/rings/{name}/self", "ring-leave", "Leave a ring"), s.leaveRing)
-	huma.Register(api, operation(api, http.MethodPost, "/v1/rings/{name}/ready", "ring-ready", "Report that this node has copied its partitions"), s.ringReady)
+	route(api, operation(api, http.MethodGet, "/v1/rings", "rings", "List the rings that have members"), s.rings)
+	route(api, operation(api, http.MethodGet, "/v1/rings/{name}", "ring", "Get a ring's members and their shares"), s.ringStatus)
+	route(api, operation(api, http.MethodGet, "/v1/rings/{name}/keys/{key...}", "ring-lookup", "Get the members that are responsible for a key"), s.lookupRing)
+	route(api, operation(api, http.MethodPut, "/v1/rings/{name}/self", "ring-join", "Join a ring, or replace this node's options in it"), s.joinRing)
+	route(api, operation(api, http.MethodDelete, "/v1/rings/{name}/self", "ring-leave", "Leave a ring"), s.leaveRing)
+	route(api, operation(api, http.MethodPost, "/v1/rings/{name}/ready", "ring-ready", "Report that this node has copied its partitions"), s.ringReady)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/rings/{name}", "ring-watch",
 		"Stream the partitions that this node gains and loses; the first event has all that it needs"), map[string]any{EventRing: RingChange{}, EventGap: Gap{}}, s.watchRing)
 }

@@ -28,11 +28,11 @@ func (s *Server) registerServices(api huma.API) {
 		op.MaxBodyBytes = maxServiceBody
 		return op
 	}
-	huma.Register(api, put(path, "service-register", "Offer an instance of a service, or replace it"), s.putInstance)
-	huma.Register(api, operation(api, http.MethodDelete, path, "service-deregister", "Remove an instance of this node"), s.deleteInstance)
-	huma.Register(api, put(path+"/check", "service-renew", "Renew the TTL check of an instance"), s.renewInstance)
-	huma.Register(api, put(path+"/maintenance", "service-maintenance", "Begin or end the maintenance of an instance"), s.setMaintenance)
-	huma.Register(api, put("/v1/node/maintenance", "node-maintenance", "Begin or end the maintenance of all instances of this node"),
+	route(api, put(path, "service-register", "Offer an instance of a service, or replace it"), s.putInstance)
+	route(api, operation(api, http.MethodDelete, path, "service-deregister", "Remove an instance of this node"), s.deleteInstance)
+	route(api, put(path+"/check", "service-renew", "Renew the TTL check of an instance"), s.renewInstance)
+	route(api, put(path+"/maintenance", "service-maintenance", "Begin or end the maintenance of an instance"), s.setMaintenance)
+	route(api, put("/v1/node/maintenance", "node-maintenance", "Begin or end the maintenance of all instances of this node"),
 		func(ctx context.Context, in *struct{ Body ServiceMaintenance }) (*output[ServiceMaintenance], error) {
 			return s.setMaintenance(ctx, &maintenanceInput{Body: in.Body})
 		})

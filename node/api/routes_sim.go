@@ -74,7 +74,7 @@ func (in *simInput) config() (experiment.Config, error) {
 
 func (s *Server) registerSim(api huma.API) {
 	running := make(chan struct{}, 1) // one simulation at a time, so that they use at most one core
-	huma.Register(api, operation(api, http.MethodGet, "/v1/sim", "sim", "Simulate how fast gossip spreads an update"),
+	route(api, operation(api, http.MethodGet, "/v1/sim", "sim", "Simulate how fast gossip spreads an update"),
 		func(ctx context.Context, in *simInput) (*output[SimResult], error) {
 			cfg, err := in.config()
 			if err != nil {

@@ -36,25 +36,24 @@ type TopicParam struct {
 }
 
 func (s *Server) registerState(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/state", "state-list", "List entries, sorted by key and then by owner"), s.list)
+	route(api, operation(api, http.MethodGet, "/v1/state", "state-list", "List entries, sorted by key and then by owner"), s.list)
 	one := operation(api, http.MethodGet, "/v1/state/{key...}", "state-get", "Get one entry or, with history, all known versions of the key")
 	one.Responses["200"] = &huma.Response{
 		Description: "the entry; with history, the known versions of the key; with raw, the value itself",
 		Content:     map[string]*huma.MediaType{"application/json": {Schema: oneOf(api, Value{}, Versions{})}, "*/*": {}},
 	}
-	huma.Register(api, one, s.get)
+	route(api, one, s.get)
 	put := operation(api, http.MethodPut, "/v1/state/{key...}", "state-set",
 		"Set a key; the request body is the raw value")
 	put.MaxBodyBytes = wire.MaxValue
 	put.RequestBody = &huma.RequestBody{}
-	huma.Register(api, put, s.set)
-	put.RequestBody.Required = false // an empty value is valid
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/state", "state-delete-prefix", "Delete all keys with a prefix, atomically"), s.deletePrefix)
+	route(api, put, s.set)
+	route(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
+	route(api, operation(api, http.MethodDelete, "/v1/state", "state-delete-prefix", "Delete all keys with a prefix, atomically"), s.deletePrefix)
 	s.registerTxn(api)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
+	route(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
 		"Get a proof, verifiable offline, that the owner signed an entry or its tombstone"), s.prove)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/digest", "digest",
+	route(api, operation(api, http.MethodGet, "/v1/digest", "digest",
 		"Get the digest of a topic and, with all, the digest of every live holder"), s.digest)
 }
 

@@ -27,8 +27,8 @@ type TagChange struct {
 }
 
 func (s *Server) registerTags(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, tagsPath, "tags", "Get the node's tags"), s.tags)
-	huma.Register(api, operation(api, http.MethodPatch, tagsPath, "tags-change", "Change the node's tags; the change survives restarts"), s.setTags)
+	route(api, operation(api, http.MethodGet, tagsPath, "tags", "Get the node's tags"), s.tags)
+	route(api, operation(api, http.MethodPatch, tagsPath, "tags-change", "Change the node's tags; the change survives restarts"), s.setTags)
 }
 
 func (s *Server) tags(context.Context, *struct{}) (*output[NodeTags], error) {

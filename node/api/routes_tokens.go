@@ -48,12 +48,12 @@ func tokenOf(t token) Token {
 }
 
 func (s *Server) registerTokens(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, tokensPath, "token-list", "List the tokens of this node's API, sorted by name"),
+	route(api, operation(api, http.MethodGet, tokensPath, "token-list", "List the tokens of this node's API, sorted by name"),
 		func(context.Context, *struct{}) (*output[Page[Token]], error) {
 			return &output[Page[Token]]{Page[Token]{Items: list(s.tokens.all(), tokenOf)}}, nil
 		})
-	huma.Register(api, operation(api, http.MethodPost, tokensPath, "token-create", "Create a token for this node's API"), s.createToken)
-	huma.Register(api, operation(api, http.MethodDelete, tokensPath+"/{name}", "token-revoke", "Revoke a token and end its streams"), s.revokeToken)
+	route(api, operation(api, http.MethodPost, tokensPath, "token-create", "Create a token for this node's API"), s.createToken)
+	route(api, operation(api, http.MethodDelete, tokensPath+"/{name}", "token-revoke", "Revoke a token and end its streams"), s.revokeToken)
 }
 
 type createTokenInput struct{ Body TokenSpec }

@@ -44,9 +44,9 @@ type TopicHolder struct {
 
 func (s *Server) registerTopics(api huma.API) {
 	const one = topicsPath + "/{topic}"
-	huma.Register(api, operation(api, http.MethodGet, topicsPath, "topics", "List the topics and their holders"), s.listTopics)
-	huma.Register(api, operation(api, http.MethodPut, one, "topic-join", "Join a topic; the change survives restarts"), s.joinTopic)
-	huma.Register(api, operation(api, http.MethodDelete, one, "topic-leave", "Leave a topic; the change survives restarts"), s.leaveTopic)
+	route(api, operation(api, http.MethodGet, topicsPath, "topics", "List the topics and their holders"), s.listTopics)
+	route(api, operation(api, http.MethodPut, one, "topic-join", "Join a topic; the change survives restarts"), s.joinTopic)
+	route(api, operation(api, http.MethodDelete, one, "topic-leave", "Leave a topic; the change survives restarts"), s.leaveTopic)
 }
 
 func (s *Server) listTopics(ctx context.Context, _ *struct{}) (*output[Topics], error) {

@@ -87,7 +87,7 @@ func (s *Server) registerTxn(api huma.API) {
 	op := operation(api, http.MethodPost, txnPath, "state-txn", "Set and delete several keys atomically, if conditions hold on this node")
 	op.Description = fmt.Sprintf("A transaction may have up to %d keys, and %d MiB as JSON, or a third of state.max_memory if that is less.", replica.MaxTxnKeys, MaxTxnBytes>>20)
 	op.MaxBodyBytes = MaxTxnBytes
-	huma.Register(api, op, s.txn)
+	route(api, op, s.txn)
 }
 
 func (s *Server) txn(ctx context.Context, in *txnInput) (*output[TxnResult], error) {

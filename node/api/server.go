@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/p2pnode/p2pnode/gossipstate/callback"
 	"github.com/p2pnode/p2pnode/node"
@@ -213,9 +212,7 @@ func New(n *node.Node, cfg Config) (*Server, error) {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", s.metrics.handler(cfg.Logger, 0))
-	api := humago.New(mux, s.humaConfig())
-	s.register(api)
-	serveOpenAPI(mux, api)
+	s.serveOperations(mux)
 	open := http.NewServeMux()
 	open.Handle("GET /metrics", s.metrics.handler(cfg.Logger, maxScrapes))
 	open.Handle("/", mux)

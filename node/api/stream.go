@@ -247,7 +247,7 @@ func registerStream[I any](api huma.API, op huma.Operation, events map[string]an
 	if op.Method == http.MethodGet {
 		op.Parameters = append(op.Parameters, resumeParam())
 	}
-	huma.Register(api, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
+	route(api, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 		body, err := prepare(ctx, in)
 		if err != nil {
 			return nil, err
