@@ -35,8 +35,11 @@ const (
 
 	// startAllocations is how many bytes a process allocates before it gets that headroom. A start creates most of the long-lived
 	// objects, and with few collections they would be scattered over pages that can never be returned. Measured: a start
-	// allocates about 20 MiB, and such pages take 4 MiB.
+	// allocates about 10 MiB, and such pages take 4 MiB.
 	startAllocations = 48 << 20
+
+	// startGrowth replaces growth until then. Measured: with growth, a third of a start's CPU time goes into five collections.
+	startGrowth = 200
 
 	// A starting node gets the headroom at once if it sends busyPushes frames within watchEvery (guess). That rate is
 	// watched only for watchStartFor, so that it does not keep waking an idle node.
@@ -118,7 +121,7 @@ func sentPushes(counts []replica.Count) uint64 {
 // growthFor returns by how many percent the heap may grow, given the bytes that are live and those allocated since the start.
 func growthFor(live, allocated uint64, busy bool) int {
 	if allocated < startAllocations && !busy {
-		return growth
+		return startGrowth
 	}
 	return max(growth, int(100*headroom/max(live, leastHeap)))
 }
