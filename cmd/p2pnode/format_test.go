@@ -133,13 +133,14 @@ func TestTablesLineUp(t *testing.T) {
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
 	require.NoError(t, a.showPeers([]api.Peer{
 		{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zoffmSx", Name: "n2", Direction: "out", Transport: "quic-v1", Path: "direct",
-			RTTSeconds: &rtt, Mesh: []string{"main", "members"}, Agent: "p2pnode/0.4.0", Since: api.Time{Time: now.Add(-3 * time.Hour)}},
+			RTTSeconds: &rtt, Mesh: []string{"main", "members"}, Agent: "p2pnode/0.4.0", Since: api.Time{Time: now.Add(-3 * time.Hour)},
+			Why: []string{"bootstrap", "beats"}},
 		{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zofLgRt", Direction: "in", Transport: "tcp", Path: "relay", Since: api.Time{Time: now}},
 	}, false, now))
 	require.Equal(t, ""+
-		"PEER       NAME  DIR  TRANSPORT  PATH    RTT   MESH          AGENT          AGE    TREES\n"+
-		"12D3…fmSx  n2    out  quic-v1    direct  11ms  main,members  p2pnode/0.4.0  3h00m  -\n"+
-		"12D3…LgRt  -     in   tcp        relay   -     -             -              now    -\n"+
+		"PEER       NAME  DIR  TRANSPORT  PATH    RTT   MESH          AGENT          AGE    TREES  WHY\n"+
+		"12D3…fmSx  n2    out  quic-v1    direct  11ms  main,members  p2pnode/0.4.0  3h00m  -      bootstrap,beats\n"+
+		"12D3…LgRt  -     in   tcp        relay   -     -             -              now    -      -\n"+
 		"2 peers (1 direct, 1 relayed)\n", out.String())
 }
 
@@ -148,12 +149,12 @@ func TestPeersShowHowTheTreesUseEachConnection(t *testing.T) {
 	a := &app{out: &out, err: &out}
 	peers := []api.Peer{{ID: "ordinary"}, {ID: "near", Shortcut: true}, {ID: "relayed", Avoided: true}, {ID: "both", Shortcut: true, Avoided: true}}
 	require.NoError(t, a.showPeers(peers, true, time.Now()))
-	lastColumn := map[string]string{}
+	trees := map[string]string{}
 	for _, line := range strings.Split(out.String(), "\n")[:1+len(peers)] {
 		cells := strings.Fields(line)
-		lastColumn[cells[0]] = cells[len(cells)-1]
+		trees[cells[0]] = cells[len(cells)-2]
 	}
-	require.Equal(t, map[string]string{"PEER": "TREES", "ordinary": "-", "near": "shortcut", "relayed": "avoided", "both": "avoided"}, lastColumn)
+	require.Equal(t, map[string]string{"PEER": "TREES", "ordinary": "-", "near": "shortcut", "relayed": "avoided", "both": "avoided"}, trees)
 }
 
 func TestControlCharactersInMemberFieldsAreEscaped(t *testing.T) {

@@ -33,6 +33,9 @@ const (
 	Other                                  // the application, or libp2p itself, has dialled the peer
 )
 
+// Outbound includes all reasons for which this host dials.
+const Outbound = ^Inbound
+
 var reasonNames = []string{
 	"bootstrap", "neighbour", "beats", "partner", "shortcut", "source", "sync", "voter", "request", "relay", "rendezvous", "lookup",
 	"reader", "subscriber", "invite", "command", "inbound", "other",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	mocknet "github.com/libp2p/go-libp2p/p2p/net/mock"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
@@ -54,8 +55,8 @@ type inbound struct {
 	from peer.ID
 }
 
-func (c inbound) RemotePeer() peer.ID   { return c.from }
-func (inbound) Stat() network.ConnStats { return network.ConnStats{Direction: network.DirInbound} }
+func (c inbound) RemotePeer() peer.ID { return c.from }
+func (inbound) ID() string            { return "1" }
 
 func TestProgressExtendsTheListExchangeTimeoutOnlyForMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -63,6 +64,10 @@ func TestProgressExtendsTheListExchangeTimeoutOnlyForMembers(t *testing.T) {
 		require.NoError(t, err)
 		g, err := New(Config{Authorities: []peer.ID{authority}})
 		require.NoError(t, err)
+		h, err := mocknet.New().GenPeer()
+		require.NoError(t, err)
+		defer h.Close()
+		require.NoError(t, g.Attach(Attachment{Host: h}))
 		member, cancel := g.listContext(t.Context(), inbound{from: authority})
 		defer cancel()
 		nonMember, cancel := g.listContext(t.Context(), inbound{from: "stranger"})

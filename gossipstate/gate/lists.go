@@ -155,5 +155,5 @@ func (g *Gate) ServeLists(ctx context.Context, s network.Stream, answer func(con
 
 // expectsListFrom reports whether this host has no list yet, and has sought out the peer on c.
 func (g *Gate) expectsListFrom(c network.Conn) bool {
-	return !g.HoldsList() && !conns.Origin(g.attached.Load().Host, c).Has(conns.Inbound)
+	return !g.HoldsList() && conns.Origin(g.attached.Load().Host, c).Has(conns.Outbound)
 }

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,6 +48,10 @@ func TestConnectTakesAnAddressOrAMember(t *testing.T) {
 	peers, err := s.client.Peers(t.Context())
 	require.NoError(t, err)
 	require.Len(t, peers, 1)
+	await(t, "the connection has its reasons", func() bool {
+		peers, err := s.client.Peers(t.Context())
+		return err == nil && slices.Contains(peers[0].Why, "beats")
+	})
 	require.Equal(t, id, firstItems(t, 1, s.client.Ping(t.Context(), "n2", 1))[0].ID)
 
 	for addr, code := range map[string]string{
