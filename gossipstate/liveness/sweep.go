@@ -9,9 +9,10 @@ import "time"
 
 // All are guesses.
 const (
-	// sweepPeriod is the background period above which a single death starts a sweep in a trusted network, and the shortest time
-	// between two such sweeps.
+	// sweepPeriod is the background period above which sweepDeaths deaths within massWindow start a sweep in a trusted network, and
+	// the shortest time between two such sweeps. A member that fails unnoticed has lost several neighbours, and those are noticed.
 	sweepPeriod = 30 * time.Second
+	sweepDeaths = 2
 	// sweepSpread is the fraction of the background period over which the nodes start those: about 70 per second by default.
 	sweepSpread = 32
 	// A mass failure is the death of 1/massFraction of the members within massWindow, and of at least MaxQuorum. It starts a sweep at
@@ -57,7 +58,7 @@ func (t *Table) scheduleSweep(now time.Time) {
 		if s.due.Before(now) {
 			s.due = now
 		}
-	case t.cfg.Trusting && t.period > sweepPeriod && s.due.IsZero():
+	case t.cfg.Trusting && t.period > sweepPeriod && s.due.IsZero() && s.deaths >= sweepDeaths:
 		jitter := time.Duration(rank(t.self, 0) % uint64(t.period/sweepSpread))
 		s.due = now.Add(max(jitter, s.began.Add(sweepPeriod).Sub(now)))
 	}

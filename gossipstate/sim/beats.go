@@ -25,7 +25,7 @@ func (b *beatLink) Fingerprint(topic string) uint64 {
 }
 
 func (b *beatLink) Pushing(topic string, now time.Time) bool {
-	return topic == mainTopicName && b.p.topic[mainTopic].Tree.Active(now)
+	return b.p.Pushing(b.p.Topic(topic), now)
 }
 
 func (b *beatLink) Omits(topic string) bool { return b.p.Lists.Omits(b.link.Owner, topic) }

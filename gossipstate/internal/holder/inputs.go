@@ -58,6 +58,8 @@ type Inputs interface {
 	ReceiveRumor(tt *Topic, v *wire.Verified, from wire.ID, now time.Time) bool
 	ReceivePush(tt *Topic, v *wire.Verified, signed *wire.PushMessage, from wire.ID, now time.Time) bool
 	ReceivePushedUpdate(tt *Topic, v *wire.Verified, from wire.ID, now time.Time)
+	ReceiveFrame(tt *Topic, from wire.ID, f *wire.PushFrame, now time.Time)
+	Redundant(tt *Topic, from wire.ID, version wire.PushVersion)
 	ApplyPostponed()
 
 	// Connections, syncs and pulls. Package syncer passes the frames of a sync to its Sync.

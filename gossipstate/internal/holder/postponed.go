@@ -76,7 +76,7 @@ func (h *Holder) forwardDuringCommit(tt *Topic, v *wire.Verified, signed *wire.P
 // isRoutine reports whether u is a newer version of a copy that this node has admitted, and no rule keeps it from being forwarded.
 func (h *Holder) isRoutine(tt *Topic, u *wire.Update, held *wire.Digest) bool {
 	switch d := &u.Digest; {
-	case tt.Name == wire.Members, d.Owner == h.Self, !h.IsMember(d.Owner):
+	case d.Owner == h.Self, !h.IsMember(d.Owner):
 		return false
 	case held.Generation != d.Generation, d.Version <= held.Version:
 		return false

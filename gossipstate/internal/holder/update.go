@@ -293,7 +293,11 @@ func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Re
 	if h.cfg.Tracer != nil {
 		h.cfg.Tracer.Applied(tt, &result.Old, &digest, a)
 	}
-	h.passOn(tt, owner, result.Old.Version, a, now)
+	if tt.Name == wire.Members {
+		h.spreadNews(&digest, result, a, now)
+	} else {
+		h.passOn(tt, owner, result.Old.Version, a, now)
+	}
 	h.pulls.Applied(tt.Key(owner), &digest)
 	remote := a.From != gossipstate.ID{}
 	if remote {
@@ -340,6 +344,7 @@ func (tt *Topic) observe(old, d *gossipstate.Digest, fresh bool, now time.Time) 
 
 // membersChanged passes a newer digest on members to the failure detector.
 func (h *Holder) membersChanged(d *gossipstate.Digest, a Arrival, now time.Time) {
+	h.News.Know(d.Owner)
 	came := liveness.Arrival{Heard: now, Death: h.Disk.TakeDeath(d.Owner)}
 	if a.beat != nil {
 		came.Beat = a.beat.Index

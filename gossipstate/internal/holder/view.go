@@ -10,6 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/news"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/graph"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree/survey"
@@ -66,4 +67,6 @@ type View struct {
 	// The round trips between the members.
 	Graph  graph.Graph
 	Survey *survey.Survey
+
+	News *news.Spreader // of the changes on members
 }
