@@ -41,7 +41,7 @@ func transports(newTCP any) (libp2p.Option, error) {
 		libp2p.Transport(newQUIC, quic.WithTLSIdentityOption(template)),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Security(libp2ptls.ID, libp2ptls.New),
-		libp2p.Muxer(yamux.ID, &muxer),
+		libp2p.Muxer(yamux.ID, coalescingMuxer{&muxer}),
 	), nil
 }
 

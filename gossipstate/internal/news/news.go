@@ -24,12 +24,13 @@ import (
 
 // All are guesses.
 const (
-	roundGap   = 150 * time.Millisecond // between two rounds of announcements to a neighbour, on a node that has CPU time
-	slowRound  = time.Second            // the longest such gap, and the delay of announcements to other peers
-	listDelay  = 500 * time.Millisecond // how long a leisurely change waits for company
-	answerWait = time.Second            // after which a request is sent to the other peers that have announced the change
-	lagFactor  = 4                      // both waits grow by this many times the node's scheduling lag
-	writeRetry = 20 * time.Millisecond  // for a stream that takes no frame
+	roundGap    = 150 * time.Millisecond // between two rounds of announcements to a neighbour, on a node that has CPU time
+	maxRoundGap = time.Second
+	listDelay   = time.Second           // how long a leisurely change waits for company
+	othersDelay = 3 * time.Second       // of announcements to the peers that are not neighbours, and so have sources of their own
+	answerWait  = time.Second           // after which a request is sent to the other peers that have announced the change
+	lagFactor   = 4                     // both waits grow by this many times the node's scheduling lag
+	writeRetry  = 20 * time.Millisecond // for a stream that takes no frame
 
 	flowsFor = 2 * time.Second // after a change, for which the copies of two nodes are expected to differ
 )
@@ -111,7 +112,7 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 		schedule(peer, c.Urgency == Urgent, s.roundFor(s.link(peer), c.Urgency, now))
 	}
 	for _, peer := range others {
-		schedule(peer, false, now.Add(slowRound))
+		schedule(peer, false, now.Add(othersDelay))
 	}
 	if l := s.links[c.From]; l != nil && l.offers[owner].asked { // that was its answer, so it may be asked for a later version
 		l.offers[owner] = offer{version: l.offers[owner].version}
@@ -122,12 +123,12 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 
 // roundFor returns when a neighbour should get its next frame, for a change of the given urgency.
 func (s *Spreader) roundFor(l *link, u Urgency, now time.Time) time.Time {
-	gap := min(roundGap+lagFactor*s.node.Lag(now), slowRound)
+	gap := min(roundGap+lagFactor*s.node.Lag(now), maxRoundGap)
 	switch u {
 	case Urgent:
 		return now
 	case Leisurely:
-		return now.Add(max(gap, listDelay))
+		return now.Add(listDelay)
 	}
 	return l.round.Add(gap)
 }
