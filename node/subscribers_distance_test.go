@@ -37,9 +37,6 @@ func (s *simFeed) spreadOut() {
 
 func (sub *simSubscriber) requireOnly(members ...*simMember) {
 	sub.t.Helper()
-	if sub.access == byInvite { // the application has connected to the entry, to redeem its invite
-		members = append(members, sub.entry())
-	}
 	var want []string
 	for _, m := range members {
 		want = append(want, m.Info().Listen[0].String())
