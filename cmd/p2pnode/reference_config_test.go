@@ -92,7 +92,8 @@ The size of a text file is that in UTF-8, with one byte for each line end.
 | HTTP body of a service, or in the Consul API | 64 KiB |
 | HTTP body of a gauge | 1 KiB |
 | HTTP body of a lock | 128 bytes |
-| all HTTP bodies of more than 128 KiB at a time, and so each of them | a third of 'state.max_memory', from 4 to 80 MiB; further ones wait, as they do during an import or a restore |
+| all HTTP bodies of more than 128 KiB at a time, and so each of them | a third of 'state.max_memory', from 4 to 80 MiB; further ones wait for up to 3 minutes, as they do during an import or a restore |
+| pause within an HTTP body | 30 s |
 | other JSON bodies | 1 MiB, nested only as in the OpenAPI document |
 
 ## Files

@@ -132,7 +132,7 @@ func clientError(err error) error {
 	case e.BadAddr:
 		return &ListenError{Addr: e.Addr, Detail: e.Detail, Hint: e.Hint}
 	}
-	return node.NewError(e.Code, nil, e.Detail, e.Hint)
+	return node.NewError(e.Code, e.Err, e.Detail, e.Hint)
 }
 
 type rawEvent = apiclient.Event

@@ -140,6 +140,8 @@ func (s *Server) transformError(hc huma.Context, _ string, body any) (any, error
 func fromHuma(m *huma.ErrorModel, op *huma.Operation) *Error {
 	e := problem(codeOfStatus(m.Status), m.Detail, "see /openapi.json")
 	switch m.Status {
+	case http.StatusRequestTimeout:
+		e = stalled()
 	case http.StatusRequestEntityTooLarge:
 		e = valueTooLarge(fmt.Sprintf("the body is larger than %d bytes", op.MaxBodyBytes))
 	case http.StatusUnprocessableEntity, http.StatusBadRequest, http.StatusUnsupportedMediaType:
@@ -163,8 +165,6 @@ func codeOfStatus(status int) string {
 	switch status {
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
 		return node.CodeValidation
-	case http.StatusRequestTimeout:
-		return node.CodeTimeout
 	case http.StatusNotAcceptable:
 		return node.CodeNotAcceptable
 	case http.StatusUnsupportedMediaType:

@@ -180,7 +180,12 @@ func (w *answerWriter) WriteHeader(status int) {
 	if w.status != 0 {
 		return
 	}
+	if status == http.StatusProcessing { // the final status follows
+		w.ResponseWriter.WriteHeader(status)
+		return
+	}
 	w.status = status
+	limitResponse(w.ResponseWriter, w.request)
 	plain := strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain")
 	w.held = plain && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed) ||
 		status >= http.StatusMultipleChoices && status < http.StatusBadRequest

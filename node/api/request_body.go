@@ -47,16 +47,19 @@ func (s *Server) checkBodies(api huma.API) {
 				answerEarly(w, r, func(w http.ResponseWriter) { writeProblem(w, r, bodyTooLarge(op, limit)) })
 				return
 			}
-			body := &admittedBody{memory: s.bodies, request: r, control: http.NewResponseController(w), most: limit}
+			body := &admittedBody{memory: s.bodies, response: w, request: r, most: limit}
 			if r.ContentLength > 0 {
 				body.most = r.ContentLength
 			}
 			defer body.release()
-			if refusal := checkBody(api, op, r, body, limit); refusal != nil {
+			switch refusal := checkBody(api, op, r, body, limit); {
+			case body.err != nil:
+				answerEarly(w, r, func(w http.ResponseWriter) { writeProblem(w, r, s.fail(body.err, "")) })
+			case refusal != nil:
 				writeProblem(w, r, refusal)
-				return
+			default:
+				next(hc)
 			}
-			next(hc)
 		})
 	})
 }
@@ -87,6 +90,8 @@ func checkBody(api huma.API, op *huma.Operation, r *http.Request, in io.Reader, 
 		return fromHuma(huma.NewError(status, "", faults...).(*huma.ErrorModel), op)
 	}
 	switch {
+	case stallOf(r) != nil:
+		return stalled()
 	case limited.N == 0:
 		return bodyTooLarge(op, limit)
 	case len(body) == 0: // huma knows whether the operation needs a body

@@ -125,7 +125,7 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
 		var report *ImportReport
-		err := s.bodies.alone(ctx, func() (err error) {
+		err := s.bodies.alone(ctx, w, r, "an import", func() (err error) {
 			report, err = s.readImport(ctx, r.Body, in)
 			return err
 		})

@@ -80,7 +80,7 @@ func (s *Server) restore(_ context.Context, o *RestoreOptions) (*huma.StreamResp
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
 		rs := &restorer{server: s, options: o, jobs: map[string][]worker.Change{}}
-		err := s.bodies.alone(ctx, func() error {
+		err := s.bodies.alone(ctx, w, r, "a restore", func() error {
 			if err := rs.read(ctx, r.Body); err != nil {
 				return err
 			}

@@ -160,7 +160,7 @@ type Server struct {
 	probes    http.Handler
 	metrics   *metrics
 	strangers connlimit.Set // TCP connections that have not sent a valid token yet
-	bodies    bodyMemory
+	bodies    *bodyMemory
 	submitted submissions
 	encoded   eventcache.Cache
 	netcheck  atomic.Pointer[node.Netcheck] // result of the last netcheck, or nil
@@ -207,7 +207,7 @@ func New(n *node.Node, cfg Config) (*Server, error) {
 		strangers: connlimit.Set{Limit: maxStrangers},
 		closing:   make(chan struct{}),
 	}
-	s.bodies = s.newBodyMemory()
+	s.bodies = newBodyMemory(n.Replica().MaxMemory())
 	if err := s.readFiles(); err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func New(n *node.Node, cfg Config) (*Server, error) {
 
 // handlerFor returns the handler of a listener on which requests without a token have the given rights.
 func (s *Server) handlerFor(listener rights) http.Handler {
-	return s.guard(s.authorize(s.routes, listener), s.refuse)
+	return s.guard(watchBodies(s.authorize(s.routes, listener)), s.refuse)
 }
 
 // Listen opens the listeners, so that the caller can detect an unusable address before it starts anything else. Serve calls

@@ -112,9 +112,10 @@ func (c *Conn) do(req *http.Request) (*http.Response, error) {
 			return nil, &Error{Code: CodeBadUsage, Detail: detail, Hint: "remove that character"}
 		}
 	}
-	resp, err := c.HTTP.Do(req)
+	var wait waiting
+	resp, err := c.HTTP.Do(wait.follow(req))
 	if err != nil {
-		return nil, c.Failed(req, err)
+		return nil, wait.explain(c.Failed(req, err))
 	}
 	return resp, nil
 }

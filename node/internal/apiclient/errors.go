@@ -17,6 +17,7 @@ const (
 	CodeNotRunning = "api-not-running"
 	codeNotReady   = "not-ready"
 	codeStopped    = "stopped"
+	codeTimeout    = "timeout"
 )
 
 // Error is a failed request. Each client converts it to its own exported types.
@@ -25,7 +26,7 @@ type Error struct {
 
 	Addr    string // set if the address is unusable or unreachable
 	BadAddr bool   // Detail says what is wrong with Addr
-	Err     error  // the cause of CodeNotRunning
+	Err     error  // the cause of CodeNotRunning or of a timeout
 	Status  int    // the HTTP status, if there was a response
 	Problem []byte // the node's problem details as JSON, if it sent any
 }
