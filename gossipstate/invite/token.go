@@ -5,7 +5,6 @@ package invite
 
 import (
 	"crypto/ed25519"
-	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/p2pnode/p2pnode/gossipstate/fresh"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -41,9 +41,8 @@ type Token struct {
 
 // New returns a token with a new key. It admits no peer until an authority lists that key.
 func New() Token {
-	seed := make([]byte, ed25519.SeedSize)
-	rand.Read(seed)
-	return Token{key: ed25519.NewKeyFromSeed(seed)}
+	seed := fresh.Bytes()
+	return Token{key: ed25519.NewKeyFromSeed(seed[:])}
 }
 
 // Key returns the public key, under which the access list holds the invite.

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +18,10 @@ import (
 
 // batchTimeout bounds the time for which one batch is retried across leaders.
 const batchTimeout = 30 * time.Second
+
+// errSuperseded is the error of a batch whose ID the voters have seen on other records.
+var errSuperseded = fmt.Errorf("%w: the voters have seen later records of this node, which was reverted or has a duplicate; "+
+	"this record may be among them, and the next send gets a new number", ErrRefused)
 
 // Fence names a lock and the token that must hold it.
 type Fence struct {
@@ -129,7 +134,6 @@ func (q *appendQueue) take() []*pendingAppend {
 // sendBatches sends one batch at a time until ctx ends. The voters remember only this node's last batch, which is enough to recognise
 // a retry.
 func (s *service) sendBatches(ctx context.Context) {
-	var id fsm.BatchID
 	for {
 		added := s.appends.added.next()
 		batch := s.appends.take()
@@ -139,7 +143,7 @@ func (s *service) sendBatches(ctx context.Context) {
 			}
 			continue
 		}
-		reply, err := s.sendBatch(ctx, &id, batch)
+		reply, err := s.sendBatch(ctx, batch)
 		if err != nil && ctx.Err() != nil {
 			err = replica.ErrStopped // the context is that of Run, not the caller's
 		}
@@ -150,30 +154,44 @@ func (s *service) sendBatches(ctx context.Context) {
 	}
 }
 
-// sendBatch advances id and sends the batch under it.
-func (s *service) sendBatch(ctx context.Context, id *fsm.BatchID, batch []*pendingAppend) (fsm.Reply, error) {
+// sendBatch sends the batch under a new ID.
+//
+// A node that was reverted with its memory finds its IDs used. It may have been saved while this very batch was in flight, so it
+// sends the batch again only if the voters would recognise every record.
+func (s *service) sendBatch(ctx context.Context, batch []*pendingAppend) (fsm.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	if id.Generation == 0 {
-		generation, err := s.group.Replica().Generation(ctx)
-		if err != nil {
-			return fsm.Reply{}, err
-		}
-		id.Generation = uint64(generation)
-	}
-	id.Counter++
-	request := fsm.Request{Op: fsm.Append, Batch: *id, Messages: make([]fsm.Message, len(batch))}
+	messages := make([]fsm.Message, len(batch))
 	for i, p := range batch {
-		request.Messages[i] = p.message
+		messages[i] = p.message
 	}
 	s.batches.Add(1)
-	reply, err := s.request(ctx, request)
-	switch {
-	case reply.Status == fsm.Superseded:
-		id.Generation = 0 // the replica raises its generation when it resolves an identity conflict
-	case err == nil && len(reply.Outcomes) != len(batch):
+	reply, err := s.requestAppend(ctx, messages)
+	if reply.Status == fsm.Superseded && allHaveIDs(messages) {
+		reply, err = s.requestAppend(ctx, messages)
+	}
+	if err == nil && len(reply.Outcomes) != len(batch) {
 		s.malformed.Add(1)
 		err = fsm.ErrMalformed
+	}
+	return reply, err
+}
+
+func allHaveIDs(messages []fsm.Message) bool {
+	return !slices.ContainsFunc(messages, func(m fsm.Message) bool { return m.ID == "" })
+}
+
+// requestAppend sends messages under the next batch ID.
+func (s *service) requestAppend(ctx context.Context, messages []fsm.Message) (fsm.Reply, error) {
+	generation, err := s.group.Replica().Generation(ctx) // it rises after a recovery or an identity conflict
+	if err != nil {
+		return fsm.Reply{}, err
+	}
+	id := fsm.BatchID{Generation: uint64(generation), Counter: s.batchCounter.Add(1)}
+	reply, err := s.request(ctx, fsm.Request{Op: fsm.Append, Batch: id, Messages: messages})
+	if reply.Status == fsm.Superseded {
+		// Each applied batch has taken an index, so this one is above the counters that have been used.
+		s.batchCounter.Store(max(id.Counter, reply.Index))
 	}
 	return reply, err
 }

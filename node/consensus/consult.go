@@ -4,6 +4,7 @@ package consensus
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -101,10 +102,10 @@ func (s *service) checkReply(before group.Watermark, op fsm.Op, reply fsm.Reply)
 		return nil
 	}
 	now := group.Watermark{Group: reply.Group, Index: reply.Index, Last: reply.Last}
-	shorter := (op == fsm.Query || op == fsm.Head) && reply.Last < before.Last
 	for _, o := range reply.Outcomes {
-		now.Last, shorter = max(now.Last, o.Seq), shorter || o.Status == fsm.OK && o.Seq <= before.Last
+		now.Last = max(now.Last, o.Seq)
 	}
+	shorter := showsFewerRecords(op, reply, before.Last)
 	// A reply of another group is comparable only if that group is the successor, in which case the index of the watermark carries over.
 	if now.Index < min(before.Index, s.group.Watermark().Index) || shorter && now.Group == before.Group {
 		s.group.NoteRollback(now.Group)
@@ -114,4 +115,13 @@ func (s *service) checkReply(before group.Watermark, op fsm.Op, reply fsm.Reply)
 		s.group.NoteLease(now.Group)
 	}
 	return nil
+}
+
+// showsFewerRecords reports whether reply proves that the log had fewer than known records when the request arrived.
+func showsFewerRecords(op fsm.Op, reply fsm.Reply, known uint64) bool {
+	isRetry := op == fsm.Append && reply.Last > 0 // its outcomes are old
+	if op == fsm.Query || op == fsm.Head || isRetry {
+		return reply.Last < known
+	}
+	return slices.ContainsFunc(reply.Outcomes, func(o fsm.Outcome) bool { return o.Status == fsm.OK && o.Seq <= known })
 }

@@ -228,14 +228,12 @@ func TestClientRefusesALogThatGoesBack(t *testing.T) {
 
 		_, err := client.App().Append(t.Context(), "e", nil, AppendOptions{})
 		require.ErrorIs(t, err, ErrRolledBack)
-		c.awaitStatus(voter, "is told", func(s Status) bool { return s.State == StateRolledBack })
-		_, err = voter.App().Campaign(t.Context(), "job", nil, 0)
-		require.ErrorIs(t, err, ErrRolledBack)
+		synctest.Wait()
 		for _, err := range client.App().Read(t.Context(), Cursor{}) {
 			require.ErrorIs(t, err, ErrRolledBack)
 		}
 
-		require.NoError(t, voter.App().Recover(t.Context()))
+		grouptest.Within(t, time.Minute, "the report permits a recovery", func() bool { return voter.App().Recover(t.Context()) == nil })
 		c.awaitStatus(client, "follows the successor", func(s Status) bool { return s.State == StateReady })
 		_, err = client.App().Append(t.Context(), "e", nil, AppendOptions{})
 		require.NoError(t, err)

@@ -27,6 +27,8 @@ type service struct {
 	appends   appendQueue
 	stopped   chan struct{} // closed when run has returned
 
+	batchCounter atomic.Uint64 // of the last batch that was sent
+
 	appended, batches, fetches, expired, malformed atomic.Uint64
 }
 

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/fresh"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -176,7 +176,7 @@ func (s *Service) begin(name string, payload []byte, timeout time.Duration) *out
 	s.counters.Asked++
 	now := time.Now()
 	// The payload is copied because this node's own responder may outlast the query.
-	return &outgoing{rand.Uint64(), name, slices.Clone(payload), now, now.Add(cmp.Or(timeout, DefaultTimeout))}
+	return &outgoing{fresh.Uint64(), name, slices.Clone(payload), now, now.Add(cmp.Or(timeout, DefaultTimeout))}
 }
 
 // askOne sends the ask to one target, and then collects until there is a result or ctx ends.

@@ -4,7 +4,6 @@ package worker
 // derive one key from their identities, so both can read it, and other nodes only store it.
 
 import (
-	"crypto/rand"
 	"crypto/sha512"
 	"math/big"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/crypto/curve25519"
 	"golang.org/x/crypto/nacl/box"
 
+	"github.com/p2pnode/p2pnode/gossipstate/fresh"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/internal/board"
 )
@@ -56,8 +56,8 @@ func (c *Config) seal(f nonce.Failure, submitter nonce.ID) nonce.Failure {
 	if key == nil {
 		return f
 	}
-	var random [sealNonce]byte
-	rand.Read(random[:])
+	seed := fresh.Bytes()
+	random := [sealNonce]byte(seed[:])
 	f.Sealed = string(box.SealAfterPrecomputation(random[:], []byte(board.StderrTail(text)), &random, key))
 	return f
 }

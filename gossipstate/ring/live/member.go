@@ -6,11 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/fresh"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 )
@@ -45,7 +45,7 @@ func (r *Ring) Join(ctx context.Context, o ring.Options) error {
 		case len(l.own()) == ring.MaxRings:
 			return ErrTooManyRings
 		}
-		return l.write(ctx, r.name, ring.NewEntry(o, rand.Uint64()))
+		return l.write(ctx, r.name, ring.NewEntry(o, fresh.Uint64()))
 	})
 }
 

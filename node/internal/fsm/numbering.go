@@ -26,6 +26,8 @@ type writer struct {
 	index         uint64 // of the entry
 	after         uint64 // the last number before the batch
 	added, fenced bitmap // the other messages were duplicates
+	// content is the hash of the messages. It decides only the reply, so a snapshot omits it, and it is zero after a restore.
+	content idHash
 }
 
 // bitmap has one bit for each message of a batch.
@@ -41,8 +43,14 @@ func hashID(m *Message) idHash {
 	return idHash(sum[:16])
 }
 
+func hashMessages(messages []Message) idHash {
+	sum := sha256.Sum256(appendList(nil, messages, (*Message).append))
+	return idHash(sum[:16])
+}
+
+// append applies a batch. Its ID alone does not prove a retry: a client that is reverted with its memory uses IDs again.
 func (n *numbering) append(e *entry, holds func(lock string, token uint64) bool, r *Result) {
-	w := n.writers[e.from]
+	w, content := n.writers[e.from], hashMessages(e.Messages)
 	switch {
 	case n.loading():
 		r.Reply.Status = Restoring
@@ -50,13 +58,16 @@ func (n *numbering) append(e *entry, holds func(lock string, token uint64) bool,
 	case w != nil && e.Batch.before(w.batch):
 		r.Reply.Status = Superseded
 		return
+	case w != nil && e.Batch == w.batch && content != w.content:
+		r.Reply.Status = Superseded
+		return
 	case w != nil && e.Batch == w.batch:
-		r.Reply.Outcomes = n.repeat(w, e.Messages)
+		r.Reply.Outcomes, r.Reply.Last = n.repeat(w, e.Messages), n.last
 		return
 	case w == nil && len(n.writers) >= MaxWriters:
 		n.forgetOldestWriter()
 	}
-	w = &writer{batch: e.Batch, index: r.Reply.Index, after: n.last}
+	w = &writer{batch: e.Batch, index: r.Reply.Index, after: n.last, content: content}
 	n.writers[e.from] = w
 	r.Reply.Outcomes = make([]Outcome, len(e.Messages))
 	for i := range e.Messages {

@@ -27,7 +27,7 @@ const (
 	NotHolder              // the token does not hold the lock
 	TooManySessions        // MaxSessions or MaxPeerSessions is reached
 	TooManyLocks           // MaxLocks, MaxClaims or MaxPeriods is reached
-	Superseded             // a later batch of the same peer has been applied
+	Superseded             // the same peer has used this batch ID, or a later one, for other messages
 	Duplicate              // a record with the same name and ID exists
 	Restoring              // the log is being loaded from a backup
 	TooSoon                // the lock was granted within the period of the request

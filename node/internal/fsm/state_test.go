@@ -111,6 +111,15 @@ func TestBatchesAreAppliedOnce(t *testing.T) {
 	require.EqualValues(t, 4, m.Last())
 }
 
+func TestRepeatedBatchIDWithOtherMessagesIsNoRetry(t *testing.T) {
+	m := machine{New()}
+	m.send(1, 1, Message{Name: "a", Payload: []byte("lost")})
+	reply := m.send(1, 1, Message{Name: "a", Payload: []byte("new")})
+	require.Equal(t, Superseded, reply.Status)
+	require.Empty(t, reply.Outcomes)
+	require.EqualValues(t, 1, m.Last())
+}
+
 // The state at all its limits refuses more, forgets the oldest IDs and writers, and still fits into a snapshot and a key.
 func TestStateAtItsLimits(t *testing.T) {
 	m := machine{New()}
@@ -168,7 +177,12 @@ func TestRandomRequests(t *testing.T) {
 				Messages: []Message{{Name: name, ID: strconv.Itoa(rapid.IntRange(0, 3).Draw(t, "id"))}, {Name: name, Lock: name, Token: tokens[name]}},
 			}
 			result := m.from(peer, r)
-			require.Equal(t, result, twin.from(peer, r))
+			if restored := twin.from(peer, r); r.Op == Append && result.Reply.Last > 0 {
+				require.Equal(t, Superseded, restored.Reply.Status, "a snapshot cannot prove a retry")
+			} else {
+				require.Equal(t, result, restored)
+			}
+			require.Equal(t, m.Snapshot(), twin.Snapshot())
 			if r.Op == Open {
 				sessions = append(sessions, result.Reply.Session)
 			}

@@ -11,8 +11,8 @@ import (
 
 // Recover makes this node the only voter of a new group that continues its log. Entries that the lost majority had committed but this
 // voter had not received are lost, and entries in its log that were not committed become so. The caller must make sure that the old
-// majority does not return. The error is ErrRefused if this node has no log, or if the group has a leader and its log has
-// not gone back.
+// majority does not return. The error is ErrRefused if this node has no log, or if the group has a leader and no node
+// has seen its log go back.
 func (g *Group) Recover(ctx context.Context) error {
 	return g.do(ctx, func(s *supervisor) error {
 		view, _ := s.View()
@@ -23,7 +23,8 @@ func (g *Group) Recover(ctx context.Context) error {
 		if s.store == nil || applied == 0 || s.id.Group != s.accepted.group {
 			return refuse("this node has no log to recover from: run the command on a surviving voter")
 		}
-		if leader != "" && !view.RolledBack {
+		rolledBack := view.RolledBack || len(s.rollbackReporters()) > 0
+		if leader != "" && !rolledBack {
 			return refuse("the group has a majority, led by %s: remove the lost voters instead", s.named(leader))
 		}
 		s.stopVoter()

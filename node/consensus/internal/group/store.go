@@ -3,7 +3,6 @@
 package group
 
 import (
-	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/fresh"
 	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 )
 
@@ -86,9 +86,7 @@ type contents struct {
 func newIdentity() identity {
 	id := identity{Created: uint64(time.Now().Unix())}
 	for !validStore(id.Store) {
-		var b [8]byte
-		_, _ = rand.Read(b[:]) // never fails
-		id.Store = binary.BigEndian.Uint64(b[:])
+		id.Store = fresh.Uint64()
 	}
 	return id
 }

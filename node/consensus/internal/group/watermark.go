@@ -3,6 +3,12 @@
 
 package group
 
+import (
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
 // noticeKey is the key under which a node publishes its notice, if one of the flags is set.
 const noticeKey = Key + "/notice"
 
@@ -63,8 +69,8 @@ func (g *Group) NoteLease(group ID) {
 	g.leased.raise()
 }
 
-// NoteRollback records that a group has answered with numbers below the watermark. Calls then fail with ErrRolledBack, on all nodes, until
-// the group has a successor.
+// NoteRollback records that a group has answered with numbers below the watermark. This node's calls then fail with ErrRolledBack
+// until the group has a successor. So do those of all nodes once rollbackConfirmed holds.
 func (g *Group) NoteRollback(group ID) {
 	g.updateHistory(group, func(h *history) { h.RolledBack, g.known.fault = true, ErrRolledBack })
 }
@@ -92,15 +98,22 @@ func (s *supervisor) saveHistory(all bool) {
 	}
 }
 
-// rollbackReported reports whether a client has published that the log of the accepted group went back.
-func (s *supervisor) rollbackReported() bool {
+// rollbackReporters returns the clients that have published that the log of the accepted group went back.
+func (s *supervisor) rollbackReporters() (reporters []peer.ID) {
 	s.mu.Lock()
 	notices := s.notices
 	s.mu.Unlock()
 	for p, n := range notices {
 		if n.RolledBack && n.Group == s.accepted.group && s.isClient(p) {
-			return true
+			reporters = append(reporters, p)
 		}
 	}
-	return false
+	return reporters
+}
+
+// rollbackConfirmed reports whether a voter or two clients have seen the log go back. The fault of a single report may lie with its
+// client, so it stops only that one.
+func (s *supervisor) rollbackConfirmed() bool {
+	reporters := s.rollbackReporters()
+	return len(reporters) > 1 || slices.ContainsFunc(reporters, s.accepted.votes)
 }
