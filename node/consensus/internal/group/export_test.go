@@ -41,3 +41,27 @@ func (g *Group) AppendLost(ctx context.Context, command string) error {
 		return errors.Join(err, v.process(rd))
 	})
 }
+
+// Supersede makes this follower receive two entries for one index in one step: one from its leader, and one from a successor.
+// It returns the messages that it would send.
+func (g *Group) Supersede(ctx context.Context) (messages []*raftpb.Message, err error) {
+	var v *voter
+	if err := g.do(ctx, func(s *supervisor) error { v = s.active; return nil }); err != nil {
+		return nil, err
+	}
+	err = v.do(ctx, func() error {
+		last, _ := v.memory.LastIndex()
+		first, leader := v.hard.GetTerm(), v.raft.BasicStatus().Lead
+		for _, term := range []uint64{first, first + 1} {
+			_ = v.raft.Step(&raftpb.Message{
+				Type: raftpb.MsgApp.Enum(), From: &leader, To: new(v.id.Store), Term: &term, LogTerm: &first, Index: &last,
+				Entries: []*raftpb.Entry{{Term: &term, Index: new(last + 1)}},
+			})
+		}
+		rd := v.raft.Ready()
+		v.hard = rd.HardState
+		messages, rd.Messages = v.addChecksums(rd.Messages, rd.Entries), nil
+		return v.process(rd)
+	})
+	return messages, err
+}

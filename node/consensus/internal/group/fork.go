@@ -6,6 +6,9 @@
 //  3. The followers have an entry with that index and term, and would acknowledge it. The token would be given out twice.
 //
 // Appends and their acknowledgements therefore carry a checksum of the entry at their index, in the unused field Context.
+//
+// A read makes no entry, so the reverted leader would answer it from index 7. The response to a heartbeat therefore names the
+// follower's last entry, if that is of the present term. Raft uses its Context, so the checksum is in RejectHint.
 
 package group
 
@@ -14,6 +17,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"math"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -45,26 +49,56 @@ func (v *voter) entryAt(index uint64) *raftpb.Entry {
 
 func acknowledges(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgAppResp && !m.GetReject() }
 
-// addChecksums completes the messages of a Ready, whose entries are not stored yet.
-func (v *voter) addChecksums(messages []*raftpb.Message, unstored []*raftpb.Entry) {
+// addChecksums completes the messages of a Ready, whose entries are not stored yet, and returns those to send. It drops the ones that
+// were made in an earlier term: a new leader may have replaced their entries since, and they would get the checksums of those.
+func (v *voter) addChecksums(messages []*raftpb.Message, unstored []*raftpb.Entry) []*raftpb.Message {
+	messages = slices.DeleteFunc(messages, func(m *raftpb.Message) bool { return describesLog(m) && m.GetTerm() < v.hard.GetTerm() })
 	for _, m := range messages {
-		if m.GetType() != raftpb.MsgApp && !acknowledges(m) {
-			continue
+		switch {
+		case m.GetType() == raftpb.MsgHeartbeatResp:
+			v.addLastEntry(m)
+		case describesLog(m):
+			m.Context = checksumOf(v.newestAt(m.GetIndex(), unstored))
 		}
-		e := v.entryAt(m.GetIndex())
-		if len(unstored) > 0 {
-			if i := m.GetIndex() - unstored[0].GetIndex(); i < uint64(len(unstored)) {
-				e = unstored[i]
-			}
-		}
-		m.Context = checksumOf(e)
 	}
+	return messages
+}
+
+func describesLog(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgHeartbeatResp || acknowledges(m)
+}
+
+// newestAt is like entryAt for the log that will be stored.
+func (v *voter) newestAt(index uint64, unstored []*raftpb.Entry) *raftpb.Entry {
+	if len(unstored) > 0 {
+		if i := index - unstored[0].GetIndex(); i < uint64(len(unstored)) {
+			return unstored[i]
+		}
+	}
+	return v.entryAt(index)
+}
+
+// addLastEntry names the last stored entry in m, which answers a heartbeat, if the heartbeat's sender has made that entry.
+func (v *voter) addLastEntry(m *raftpb.Message) {
+	last, _ := v.memory.LastIndex()
+	if e := v.entryAt(last); e != nil && e.GetTerm() == m.GetTerm() {
+		m.Index, m.RejectHint = &last, new(binary.BigEndian.Uint64(checksumOf(e)))
+	}
+}
+
+// checksumIn returns the checksum that m carries for the entry at its index. It may be empty.
+func checksumIn(m *raftpb.Message) []byte {
+	if m.GetType() == raftpb.MsgHeartbeatResp {
+		return binary.BigEndian.AppendUint64(nil, m.GetRejectHint())
+	}
+	return m.Context
 }
 
 // differs reports whether the checksum in m shows that its sender has another entry than e, which may be nil.
 func differs(m *raftpb.Message, e *raftpb.Entry) bool {
-	hasChecksum := len(m.Context) > 0 && !bytes.Equal(m.Context, noChecksum)
-	return e != nil && hasChecksum && !bytes.Equal(m.Context, checksumOf(e))
+	checksum := checksumIn(m)
+	hasChecksum := len(checksum) > 0 && !bytes.Equal(checksum, noChecksum)
+	return e != nil && hasChecksum && !bytes.Equal(checksum, checksumOf(e))
 }
 
 // forkedBy returns this voter's first entry for which the append m has another of the same index and term, or nil.
@@ -87,7 +121,9 @@ func (v *voter) checkFork(m *raftpb.Message) (forked bool, err error) {
 	switch {
 	case m.GetType() == raftpb.MsgApp && m.GetTerm() >= term:
 		return v.checkAppend(m)
-	case acknowledges(m) && m.GetTerm() == term && v.leads():
+	case m.GetTerm() != term || !v.leads():
+		return false, nil
+	case acknowledges(m), m.GetType() == raftpb.MsgHeartbeatResp:
 		return v.checkAcknowledgement(m)
 	}
 	return false, nil

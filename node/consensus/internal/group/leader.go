@@ -100,8 +100,11 @@ type leadership struct {
 
 // readRound is the reads that share one round of heartbeats.
 type readRound struct {
-	index   uint64 // 0 until a quorum has confirmed the leadership
-	waiters []chan struct{}
+	// index is the end of the log when the round began. Raft's read index is the commit index, which is too low if this leader was
+	// saved with an entry in flight, has confirmed that entry, and was reverted.
+	index     uint64
+	confirmed bool // a quorum has confirmed the leadership
+	waiters   []chan struct{}
 }
 
 // leads reports whether the leadership is still this voter's. Messages may have deposed it since the last updateLeadership.
@@ -185,6 +188,7 @@ func (v *voter) read(first chan struct{}) {
 		round.waiters = append(round.waiters, <-o.reads)
 	}
 	if v.leads() {
+		round.index, _ = v.memory.LastIndex()
 		o.lastRound++
 		o.rounds[o.lastRound] = round
 		v.raft.ReadIndex(binary.BigEndian.AppendUint64(nil, o.lastRound))
@@ -195,11 +199,11 @@ func (v *voter) read(first chan struct{}) {
 func (o *leadership) confirm(states []raft.ReadState, applied uint64) {
 	for _, s := range states {
 		if round := o.rounds[binary.BigEndian.Uint64(s.RequestCtx)]; round != nil {
-			round.index = s.Index
+			round.index, round.confirmed = max(round.index, s.Index), true
 		}
 	}
 	for id, round := range o.rounds {
-		if round.index == 0 || round.index > applied {
+		if !round.confirmed || round.index > applied {
 			continue
 		}
 		for _, done := range round.waiters {
