@@ -12,7 +12,8 @@ import (
 
 // This file merges two states of one owner that have diverged: the one that it runs on, and one that it had lost.
 //
-// Invariant: a merge changes no clock. The two states count as two writers, so a write never wins because it was recovered.
+// Invariant: the two states count as two writers, so a write never wins because it was recovered. A merge raises a clock only for
+// the owner's latest write of one of its own keys.
 
 // Lost is a state of its own that a peer has returned to an owner.
 type Lost struct {
@@ -34,6 +35,7 @@ type Recovered struct {
 //
 //   - A key that only one of them changed since they diverged keeps that change.
 //   - A key that both changed keeps the write with the higher clock, and on a tie the lost one.
+//   - But an owned key keeps a write without a condition that was made after the lost state.
 //
 // It returns a *QuotaError if the merged state is too large, errVersionExhausted, or ErrNotFound if lost holds no such state.
 func (s *State) PrepareMerge(self Self, lost Lost, sign wire.Signer, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
@@ -52,7 +54,7 @@ func (s *State) PrepareMerge(self Self, lost Lost, sign wire.Signer, now time.Ti
 	}
 	m := threeWay{
 		ours: p.held, theirs: theirs, parting: s.partingOf(p.held, theirs, lost),
-		now: uint64(now.UnixMilli()), guarded: s.merged.guard != nil,
+		running: lost.Own, now: uint64(now.UnixMilli()), guarded: s.merged.guard != nil,
 	}
 	recovered := Recovered{Reverted: m.reverted}
 	keys := differences(p.held, theirs)
@@ -113,10 +115,11 @@ func differences(a, b *copyOf) []string {
 // threeWay is a three-way merge of two states of one owner.
 type threeWay struct {
 	parting
-	ours, theirs *copyOf // ours is nil when the owner has no state yet
-	now          uint64  // unix ms
-	guarded      bool    // the State has a Guard
-	sourcesFit   bool    // the quota has room for a source in each merged entry
+	ours, theirs *copyOf      // ours is nil when the owner has no state yet
+	running      []Generation // see Lost.Own
+	now          uint64       // unix ms
+	guarded      bool         // the State has a Guard
+	sourcesFit   bool         // the quota has room for a source in each merged entry
 }
 
 // entry is the merged entry under a key in which the two states differ.
@@ -135,10 +138,32 @@ func (m *threeWay) entry(key string) Entry {
 		return *theirs
 	case Internal(key) && ours.Written > theirs.Written && !isWithdrawal(ours):
 		return *ours // it describes what runs now, and no client counts its clock
+	case m.isLatest(ours, theirs):
+		return raisedAbove(*ours, theirs)
 	case m.oursWins(ours, theirs):
 		return *ours
 	}
 	return *theirs
+}
+
+// isLatest reports whether ours is a write of an owned key, without a condition, that cannot have preceded theirs.
+func (m *threeWay) isLatest(ours, theirs *Entry) bool {
+	process, lost := origin.Process(ours), &m.theirs.digest
+	switch {
+	case process == 0, sameWrite(ours, theirs):
+		return false
+	case Includes(lost, process, 1): // that process may have written it before the states parted
+		return !succeeds(theirs, ours)
+	case slices.Contains(m.running, process):
+		return true
+	}
+	return process > lost.Generation
+}
+
+// raisedAbove returns e with a higher clock than other, so that the versions of the key never go back.
+func raisedAbove(e Entry, other *Entry) Entry {
+	e.Clock = max(e.Clock, other.Clock, other.Clock+1) // the sum may wrap
+	return e
 }
 
 // oursWins orders two entries as if they came from two owners. theirs wins a tie, because peers hold it.

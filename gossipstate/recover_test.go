@@ -168,6 +168,51 @@ func TestTheHigherClockWinsAMergeAndPeersWinATie(t *testing.T) {
 	}
 }
 
+func TestTheLatestWriteOfAnOwnedKeyWinsAMerge(t *testing.T) {
+	const key = OwnedPrefix + "ip"
+	plain := func(m *mortal, value string) {
+		m.do(Mutation{Key: key, Value: []byte(value), Ext: origin.MarkProcess(m.self.Generation)})
+	}
+	for name, tc := range map[string]struct {
+		lose  func(m *mortal, early *State, revert func())
+		want  string
+		clock Clock
+	}{
+		"on a new disk": {func(m *mortal, _ *State, _ func()) {
+			m.wipe()
+			plain(m, "new")
+		}, "new", 3},
+		"before a restart": {func(m *mortal, early *State, _ func()) {
+			m.startOn(early)
+			plain(m, "new")
+			m.startOn(m.state)
+		}, "new", 3},
+		"after a revert": {func(m *mortal, _ *State, revert func()) {
+			revert()
+			plain(m, "new")
+		}, "new", 3},
+		"not with a condition": {func(m *mortal, _ *State, _ func()) {
+			m.wipe()
+			m.do(set(key, "default"))
+		}, "second", 2},
+		"not from an old disk": {func(m *mortal, early *State, _ func()) { m.startOn(early) }, "second", 2},
+		"not from a snapshot":  {func(_ *mortal, _ *State, revert func()) { revert() }, "second", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMortal(t)
+			plain(m, "first")
+			early, revert := m.backup(), m.save()
+			plain(m, "second")
+			peer := m.backup()
+			tc.lose(m, early, revert)
+			m.meet(peer)
+			got := peer.GetOwned(m.self.ID, key).Entry
+			require.Equal(t, tc.want, string(got.Value))
+			require.Equal(t, tc.clock, got.Clock)
+		})
+	}
+}
+
 func TestADeletionWhoseTombstoneWasDroppedSurvivesAMerge(t *testing.T) {
 	m := newMortal(t)
 	m.do(set("theirs", "x"), set("ours", "x"), set("kept", "x"))

@@ -163,6 +163,37 @@ func TestANodeThatStartsAloneOnAnOldOrEmptyStoreUndoesNothing(t *testing.T) {
 	}
 }
 
+func TestOnlyAPlainWriteOfAnOwnKeyBeatsTheLostOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		m, peer := c.machine(), c.start()
+		c.connect(m.node, peer)
+		want := map[string]string{"~/set": "new", "~/txn": "new", "~/if": "old", "~/txn-if": "old", "shared": "old"}
+		for key := range want {
+			m.set(t, key, "older")
+			m.set(t, key, "old")
+		}
+		c.agree(m.node, peer)
+
+		m.bootFrom(nil)
+		m.set(t, "~/set", "new")
+		m.set(t, "shared", "new")
+		_, err := m.topic(t).Set(t.Context(), "~/if", []byte("new"), WriteOptions{IfClock: new(gossipstate.Clock(0))})
+		require.NoError(t, err)
+		for key, conditions := range map[string][]Condition{"~/txn": nil, "~/txn-if": {{Key: "~/txn-if"}}} {
+			_, err = m.topic(t).Transact(t.Context(), Txn{If: conditions, Set: []TxnSet{{Key: key, Value: []byte("new")}}})
+			require.NoError(t, err)
+		}
+		c.connect(m.node, peer)
+		c.agree(m.node, peer)
+		for key, value := range want {
+			got, err := peer.topic(t).Get(t.Context(), key, m.host.ID())
+			require.NoError(t, err)
+			require.Equal(t, value, string(got.Value), key)
+		}
+	})
+}
+
 func TestOwnerRecoversAgainFromALaterPeerWithANewerCopy(t *testing.T) {
 	for _, dials := range []string{"the holder", "the owner"} {
 		t.Run(dials+" knows the other's address", func(t *testing.T) {

@@ -127,6 +127,9 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 	if err := t.checkWrite(tt.Name, mutations); err != nil {
 		return err
 	}
+	if len(x.If) == 0 {
+		t.view.MarkUnconditional(mutations)
+	}
 	if x.DryRun || tt.Own().MayEvict(t.view.Quota(tt.Topic), mutations) {
 		mutations, err = t.holder.FitQuota(tt.Topic, mutations, now)
 	}

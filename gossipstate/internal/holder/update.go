@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -180,6 +181,22 @@ func (h *Holder) Write(tt *Topic, mutations []gossipstate.Mutation, now time.Tim
 		committed()
 	}
 	return err
+}
+
+// MarkUnconditional names this process in those mutations that write owned keys, which must depend on no condition. They then
+// outrank the writes that this node has lost. It modifies mutations.
+func (v *View) MarkUnconditional(mutations []gossipstate.Mutation) {
+	for i := range mutations {
+		m := &mutations[i]
+		switch {
+		case !strings.HasPrefix(m.Key, gossipstate.OwnedPrefix), gossipstate.Internal(m.Key):
+		case m.Withdraw, m.Clock != 0, len(m.Ext) > 0: // it stands for an earlier write
+		default:
+			if ext := origin.MarkProcess(v.Me.Generation); len(m.ContentType)+len(ext) <= wire.MaxMeta {
+				m.Ext = ext
+			}
+		}
+	}
 }
 
 // WriteTogether commits the mutations of several writes at once. If valid is false, it has done nothing, and each write

@@ -78,6 +78,18 @@ func (w Write) WithTime(time uint64) []byte {
 	return ext
 }
 
+// MarkProcess returns the ext for a write of an owned key that the process with the given generation makes without a condition.
+func MarkProcess(g wire.Generation) []byte { return appendField(nil, extProcess, uint64(g)) }
+
+// Process returns the generation that MarkProcess has put into e, or 0. A withdrawal has none.
+func Process(e *wire.Entry) wire.Generation {
+	if _, withdrawal := Written(e); withdrawal {
+		return 0
+	}
+	g, _ := varintField(e.Ext, extProcess)
+	return wire.Generation(g)
+}
+
 // appendField adds a field to a copy of ext, unless ext has it already or has no room.
 func appendField(ext []byte, number protowire.Number, value uint64) []byte {
 	longer := protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), number, protowire.VarintType), value)

@@ -19,6 +19,7 @@ const (
 	extTime      protowire.Number = 4
 	extSource    protowire.Number = 5
 	// Field 6 is reserved.
+	extProcess protowire.Number = 7
 
 	originAuthor protowire.Number = 1
 	originClock  protowire.Number = 2
