@@ -1,8 +1,8 @@
 // Package contact decides, for each topic of a node, whether the node's copy can stand for the network's.
 //
 // A topic is synced once the node has fetched it from a holder that has the topic's state, or has met every holder that
-// could have it. A synced topic is current unless the node has lost most of the other members to silence, has no
-// path to most of the topic's live holders, or lacks state that it has refused.
+// could have it. A synced topic is current unless the node has lost most of the other members to silence, is not
+// heard by its neighbours, has no path to most of the topic's live holders, or lacks state that it has refused.
 //
 // The package is pure: it has no goroutines, clock or I/O.
 package contact
@@ -56,6 +56,7 @@ type View struct {
 	Follower     bool
 	Open         bool     // anyone can join and vanish, so a silent majority proves little
 	ExpectsPeers bool     // the node has reason to think that there are members other than those that it knows
+	Unheard      bool     // no neighbour acknowledges what this node sends
 	Members      []Member // without this node
 	Topics       []string // wire.Members is first
 	// Holds reports whether a member holds a topic, or may hold it.

@@ -150,6 +150,15 @@ func TestCleanOrGradualMemberLossesAreNotAPartition(t *testing.T) {
 	}
 }
 
+func TestNodeThatNoNeighbourHearsIsCutOffUntilItHasSynced(t *testing.T) {
+	n := currentNode(3)
+	n.Unheard = true
+	require.Equal(t, CutOff, n.after(0))
+	n.Unheard = false
+	require.Equal(t, CutOff, n.after(time.Second))
+	require.Equal(t, Current, n.sync(1, Current))
+}
+
 func TestFloodOfNewIdentitiesCutsNoNodeOff(t *testing.T) {
 	n := newNode(5)
 	for i := 2; i < 5; i++ {

@@ -71,9 +71,7 @@ func (p *partition) synced(peer wire.ID, theirs State, first bool) {
 // wire.Members so far.
 func (p *partition) update(v *View, own State) (silent []wire.ID) {
 	alive, expected := 0, 0
-	hasNeighbour := slices.ContainsFunc(v.Members, func(m Member) bool {
-		return m.Status == liveness.Alive && m.Neighbour
-	})
+	hasNeighbour := slices.ContainsFunc(v.Members, isLiveNeighbour)
 	writesOff := own == Current || (v.Open && hasNeighbour)
 	p.dead = nil
 	for i := range v.Members {
@@ -106,11 +104,25 @@ func (p *partition) update(v *View, own State) (silent []wire.ID) {
 		}
 		p.inherited = nil
 	}
+	if v.Unheard && hasNeighbour {
+		return neighboursIn(v)
+	}
 	isolated := p.hadNeighbour && !hasNeighbour // the members that count as alive have only not been suspected yet
 	if isolated || len(silent) > alive {
 		return silent
 	}
 	return nil
+}
+
+func isLiveNeighbour(m Member) bool { return m.Status == liveness.Alive && m.Neighbour }
+
+func neighboursIn(v *View) (ids []wire.ID) {
+	for _, m := range v.Members {
+		if isLiveNeighbour(m) {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
 }
 
 // keepOnly stops expecting the nodes that are no longer members.

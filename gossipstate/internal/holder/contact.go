@@ -78,6 +78,7 @@ func (h *Holder) DecideContact(now time.Time) {
 		Now: now, Admitted: h.Admitted(), Undecided: h.isUndecided(), Follower: h.cfg.Follower, Members: members, Topics: h.names,
 		Incomplete:   h.incompleteTopics(),
 		Open:         h.expectsVisitors(),
+		Unheard:      h.Engine.Unacknowledged(now),
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return !h.Lists.Lacks(member, topic) },
 		Unreachable:  map[string][]wire.ID{},

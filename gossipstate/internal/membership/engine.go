@@ -75,6 +75,7 @@ type Engine struct {
 	settling   []*Stream // lost while their connection seemed intact, oldest first
 	dials      *liveness.Dials
 	results    []dialResult // not yet delivered
+	acks       acknowledgements
 
 	ready      Ready
 	dirty      bool // there has been input since the last Ready
@@ -133,6 +134,7 @@ func (e *Engine) Tick(now time.Time) []liveness.Transition {
 	e.dirty = true
 	e.table.SetGrace(e.node.Load.Grace())
 	all := e.table.Tick(now)
+	e.askForAcknowledgement(now)
 	for _, s := range e.DueBeats(now) {
 		e.send(s)
 	}

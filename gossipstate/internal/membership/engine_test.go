@@ -139,3 +139,28 @@ func TestAPeerThatEndedItsStreamIsAskedLast(t *testing.T) {
 	}
 	require.Equal(t, []wire.ID{dropped.Peer.Owner, lost.Peer.Owner}, d.tick(0).Open)
 }
+
+func TestBeatsAloneDoNotShowThatANodeIsHeard(t *testing.T) {
+	d := newDriver(t)
+	first, second := d.neighbour(2), d.neighbour(3)
+	// run returns how many probes each neighbour gets while both send the given fingerprint.
+	run := func(duration time.Duration, theirs uint64) (probes [2]int) {
+		for range duration / time.Second {
+			d.tick(time.Second)
+			for i, s := range []*Stream{first, second} {
+				probes[i] += len(d.Frame(s, d.now).Probes)
+				d.receive(s, wire.BeatFrame{Fingerprints: []uint64{theirs}})
+			}
+		}
+		return probes
+	}
+	require.Zero(t, run(30*time.Second, fingerprint), "equal states need no probe")
+	require.Equal(t, [2]int{1, 0}, run(askAfter, fingerprint+1))
+	require.Equal(t, [2]int{2, 2}, run(unacknowledgedAfter-time.Second, fingerprint+1))
+	require.False(t, d.Unacknowledged(d.now))
+	run(time.Second, fingerprint+1)
+	require.True(t, d.Unacknowledged(d.now))
+
+	d.receive(second, wire.BeatFrame{Answers: []wire.BeatAnswer{{Owner: d.me.ID}}})
+	require.False(t, d.Unacknowledged(d.now))
+}

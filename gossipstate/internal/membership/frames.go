@@ -141,6 +141,7 @@ func (e *Engine) Receive(s *Stream, f *wire.BeatFrame, now time.Time) (all []liv
 		e.compare(s, theirs, now)
 		e.answerBeat(s, now)
 	}
+	e.noteAcknowledgement(s, f, now)
 	for _, b := range f.Beats {
 		outcome, transitions, err := e.table.Beat(s.Peer.Owner, b, now)
 		all = append(all, transitions...)
