@@ -44,7 +44,7 @@ func TestARejectedCopyIsNotFetchedAgain(t *testing.T) {
 
 func (n *node) isCurrent(t *testing.T) bool { return n.topic(t).Contact().State == ContactCurrent }
 
-func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
+func TestAFullReplicaIsNeitherCurrentNorASourceWhileTheWriterRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		writer, full := c.start(), c.start()
@@ -57,8 +57,7 @@ func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
 		_, topics := full.backUp(t)
 		require.ErrorContains(t, topics[0].Missing, "state.max_memory is full")
 
-		require.NoError(t, writer.Leave(t.Context()))
-		writer.kill()
+		c.blocked.Store(new(func(from, to int) bool { return min(from, to) == 0 && max(from, to) > 1 })) // only full reaches the writer
 		joiner, follower := c.start(), c.start(asFollower())
 		c.connect(joiner, full)
 		c.connect(follower, full)
@@ -68,10 +67,15 @@ func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
 			require.False(t, joiner.isCurrent(t))
 			require.False(t, follower.isCurrent(t))
 		}
+
+		writer.crash()
+		within(t, time.Minute, "no running node has more", func() bool { return full.isCurrent(t) && joiner.isCurrent(t) })
+		_, topics = full.backUp(t)
+		require.NoError(t, topics[0].Missing)
 	})
 }
 
-func TestARejectedCopyCountsUntilAllItsHoldersHaveBeenAwayForForgetAfter(t *testing.T) {
+func TestARejectedCopyCountsWhileAnyHolderRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const forgetAfter = 3 * time.Minute
 		c := newCluster(t)
@@ -94,7 +98,7 @@ func TestARejectedCopyCountsUntilAllItsHoldersHaveBeenAwayForForgetAfter(t *test
 		}
 
 		other.kill()
-		within(t, forgetAfter+time.Minute, "it no longer lacks the copy", func() bool { return len(full.room(t).Refused) == 0 })
+		within(t, time.Minute, "it no longer lacks the copy", func() bool { return len(full.room(t).Refused) == 0 })
 		require.Equal(t, "fits", full.get(t, "small"))
 	})
 }

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -58,21 +60,46 @@ func (p *process) ownerIsAway(r rejection) bool {
 	return isOld && (owner.lost || !p.IsMember(owner.id))
 }
 
-// holdersAreAway reports whether the owner of r is away, and no node that p can reach has r. That is the documented
-// exception "Only holder away".
-func (p *process) holdersAreAway(r rejection) bool {
-	if !p.ownerIsAway(r) {
-		return false
-	}
-	return !slices.ContainsFunc(p.links, func(l *link) bool {
+// reachesHolder reports whether a running node that p can reach has r.
+func (p *process) reachesHolder(r rejection) bool {
+	return slices.ContainsFunc(p.links, func(l *link) bool {
 		return l != nil && l.peer.proc != nil && !p.s.separated(p.node, l.peer) && l.peer.proc.covers(r)
 	})
+}
+
+func (s *Sim) runsHolder(r rejection) bool {
+	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.proc != nil && n.proc.covers(r) })
+}
+
+// exceedsBudget reports whether p could never take the newest copy of r's owner that it has rejected.
+func (p *process) exceedsBudget(r rejection) bool {
+	for _, later := range p.rejections {
+		if later.topic == r.topic && later.digest.Owner == r.digest.Owner && later.digest.Compare(&r.digest) > 0 {
+			r = later
+		}
+	}
+	return gossipstate.Footprint(&r.digest) > p.Memory.Limit
+}
+
+// holdersAreAway reports whether p need not wait for r, because no node that it can reach has r.
+func (p *process) holdersAreAway(r rejection) bool {
+	switch owner := r.digest.Owner; {
+	case p.reachesHolder(r):
+		return false
+	case p.ownerIsAway(r): // the documented exception "Only holder away"
+		return true
+	case p.exceedsBudget(r):
+		return holder.IsGone(p.Live.Status(owner))
+	case p.Live.Status(owner) == liveness.Left, p.Live.Refuses(owner):
+		return !p.s.runsHolder(r)
+	}
+	return false
 }
 
 // checkComplete fails the run if p is current without a rejected update that a running node has. An update no longer counts
 // once its owner has been removed, or the holders have dropped it and adopted its values.
 func (p *process) checkComplete() {
-	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
+	p.rejections = slices.DeleteFunc(slices.Clone(p.rejections), func(r rejection) bool {
 		owner := p.s.byID[r.digest.Owner]
 		if p.covers(r) || p.Life.IsDropped(r.topic, &r.digest) {
 			return true
@@ -83,7 +110,7 @@ func (p *process) checkComplete() {
 		if p.Contact.Results[r.topic].State != contact.Current {
 			continue
 		}
-		if slices.ContainsFunc(p.s.nodes, func(n *node) bool { return n.proc != nil && n.proc.covers(r) }) {
+		if p.s.runsHolder(r) {
 			p.s.fail("node %d is current on %s without version %d of node %d, which it has rejected",
 				p.node.index, r.topic, r.digest.Version, p.s.byID[r.digest.Owner].index)
 		}

@@ -186,6 +186,7 @@ func (h *Holder) PullEnded(p Pull, result policy.SessionResult, now time.Time) {
 	switch {
 	case !result.OK, result.Truncated, result.Repaired+result.Staged > 0: // the peer may have more
 	case p.Recovery, h.Memory.Rejects(p.Topic, p.Owner): // this node has refused what the peer has
+	case slices.ContainsFunc(h.Life.Refused(p.Topic), func(it wire.Item) bool { return it.Owner == p.Owner }): // as obsolete
 	case h.Memory.NoteNotOffered(p.Key, p.From):
 		h.pulls.Drop(p.Key) // checkMemory asks the next peer that has offered the copy
 	}

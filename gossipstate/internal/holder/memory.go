@@ -64,6 +64,11 @@ func (h *Holder) runs(peer wire.ID) bool {
 	return status == liveness.Alive || status == liveness.Suspect || h.links[peer] != nil
 }
 
+// isSilent implements memory.Node.Silent.
+func (h *Holder) isSilent(peer wire.ID) bool {
+	return h.Live.Status(peer) == liveness.Dead && !h.Live.Refuses(peer)
+}
+
 // rejectEvicted records the copies of an owner that is about to be evicted as lacking, unless it is gone.
 func (h *Holder) rejectEvicted(owner gossipstate.ID, now time.Time) {
 	for _, tt := range h.UserTopics() {

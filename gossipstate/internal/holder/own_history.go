@@ -62,6 +62,7 @@ func (tt *Topic) Disowns(item wire.Item) bool {
 
 // noteAgrees records that peer has the same fingerprint of a topic as this node, and so holds its present state.
 func (h *Holder) noteAgrees(peer wire.ID, topic string) {
+	h.Memory.NoteAgrees(topic, peer)
 	tt := h.topics[topic]
 	if own, held := tt.State.Item(h.Self); held {
 		running, _ := h.Members().State.Item(peer)

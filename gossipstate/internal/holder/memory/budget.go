@@ -34,6 +34,7 @@ type Node struct {
 
 	IsMember      func(owner wire.ID) bool
 	Runs          func(peer wire.ID) bool  // it is connected, or a member that is not gone
+	Silent        func(peer wire.ID) bool  // it is dead, but may be running out of reach
 	Established   func(owner wire.ID) bool // it has priority over new owners
 	Irreplaceable func(owner wire.ID) bool // shared keys would be lost with it
 }

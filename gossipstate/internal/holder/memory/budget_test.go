@@ -26,6 +26,7 @@ type testBudget struct {
 	pins          map[string]int
 	irreplaceable wire.ID
 	stopped       map[wire.ID]bool
+	silent        map[wire.ID]bool
 }
 
 func newBudget(t *testing.T, cfg Config, live liveness.Config) *testBudget {
@@ -39,6 +40,7 @@ func newBudget(t *testing.T, cfg Config, live liveness.Config) *testBudget {
 		Pins:          func(topic string) int { return b.pins[topic] },
 		IsMember:      func(owner wire.ID) bool { return table.Status(owner) != 0 },
 		Runs:          func(peer wire.ID) bool { return !b.stopped[peer] },
+		Silent:        func(peer wire.ID) bool { return b.silent[peer] },
 		Established:   func(owner wire.ID) bool { return table.Lived(owner) >= time.Hour },
 		Irreplaceable: func(owner wire.ID) bool { return owner == b.irreplaceable },
 	})
@@ -172,24 +174,48 @@ func TestARejectedCopyIsRequestedOnceItFits(t *testing.T) {
 	require.True(t, b.Exceeded(), "it is lacking until it has arrived")
 }
 
-func TestACopyThatFitsIsLackingOnlyWhileARunningPeerOffersIt(t *testing.T) {
+func TestACopyIsLackingUntilItsRunningSourcesHaveDeniedIt(t *testing.T) {
 	owner, first, second := wire.ID{1}, wire.ID{2}, wire.ID{3}
 	key := policy.Key{Topic: "main", Owner: owner}
 	b := newBudget(t, Config{Limit: 10_000}, liveness.DefaultConfig())
-	lacking := func() []wire.ID { return b.LackingOwners(func(string, *wire.Digest) bool { return false }, start) }
 	b.addMember(owner, time.Hour, 1)
-	for _, peer := range []wire.ID{first, second, owner} {
+	for _, peer := range []wire.ID{first, second} {
 		b.Reject("main", copyOf(owner, 20_000), peer, false, start)
 	}
-	b.stopped = map[wire.ID]bool{owner: true, first: true, second: true}
-	require.Len(t, lacking(), 1, "the node would still refuse it")
-
-	b.Limit, b.stopped = 30_000, map[wire.ID]bool{owner: true}
-	for _, peer := range []wire.ID{second, first} {
-		require.Len(t, lacking(), 1)
+	b.Limit = 30_000
+	for _, peer := range []wire.ID{second, owner, first} {
+		require.True(t, b.lacksAt(start.Add(offersWithin)))
 		require.Equal(t, []Request{{key, peer}}, b.TakeFitting())
 		require.True(t, b.NoteNotOffered(key, peer))
 	}
-	require.Empty(t, lacking())
+	require.True(t, b.lacksAt(start), "other peers may yet offer it")
+	require.False(t, b.lacksAt(start.Add(offersWithin)))
 	require.False(t, b.Exceeded())
+}
+
+func (b *testBudget) lacksAt(now time.Time) bool {
+	return len(b.LackingOwners(func(string, *wire.Digest) bool { return false }, now)) > 0
+}
+
+func TestWhenACopyGoesWithItsOwner(t *testing.T) {
+	for name, tc := range map[string]struct {
+		size           uint64
+		refuses, lacks bool
+	}{
+		"killed":                      {size: 5_000, refuses: true},
+		"silent":                      {size: 5_000, lacks: true},
+		"silent, and over the budget": {size: 20_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			owner, relay := wire.ID{1}, wire.ID{2}
+			b := newBudget(t, Config{Limit: 10_000}, liveness.DefaultConfig())
+			b.addMember(owner, time.Hour, 1)
+			b.Reject("main", copyOf(owner, tc.size), relay, false, start)
+			now := start.Add(offersWithin)
+			b.stopped, b.silent = map[wire.ID]bool{owner: true}, map[wire.ID]bool{owner: !tc.refuses}
+			require.True(t, b.lacksAt(now), "the relay may have it")
+			b.NoteAgrees("main", relay)
+			require.Equal(t, tc.lacks, b.lacksAt(now))
+		})
+	}
 }

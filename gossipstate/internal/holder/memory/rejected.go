@@ -26,6 +26,8 @@ const (
 	LackingFor = 3 * RejectedFor
 	// maxSources is how many peers are remembered for each lacking copy. Guess.
 	maxSources = 8
+	// offersWithin is how long after a rejection the other peers that have the copy take to offer it. Guess: a few syncs.
+	offersWithin = 10 * time.Second
 	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now.
 	// The delay doubles each time, up to RejectedFor. Guess.
 	changedRetry = 5 * time.Second
@@ -34,7 +36,7 @@ const (
 // lackingCopy is a copy that this node lacks because its memory budget is full.
 type lackingCopy struct {
 	digest  gossipstate.Digest // the newest one that was rejected
-	sources []wire.ID          // the peers that have offered it, the latest first
+	sources []wire.ID          // the peers that have offered it, and its owner; the latest first
 	at      time.Time
 	seen    time.Time     // when a peer last showed that it has the copy
 	retry   time.Duration // see changedRetry
@@ -80,6 +82,9 @@ func (m *Budget) Reject(topic string, d *gossipstate.Digest, from wire.ID, evict
 		m.lacking[key] = lackingCopy{
 			digest: *d, sources: old.sources, at: now, evicted: evicted,
 			retry: max(old.retry, changedRetry), proven: old.proven || m.Trusted || established,
+		}
+		if !m.Follower { // a relay may lack what it has passed on, and only a member finds out whether the owner runs
+			m.noteOffer(key, d.Owner, now)
 		}
 		m.noteOffer(key, from, now)
 	}
@@ -135,11 +140,10 @@ func (m *Budget) ExpireRejected(decide func(Request, *gossipstate.Digest), now t
 }
 
 // pruneLacking removes the lacking copies that have arrived or expired, those that are now unwanted for another reason, and
-// those that would fit but that no running peer offers. The node is then like any other that has not received them.
+// those that it cannot get. The node is then like any other that has not received them.
 func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, now time.Time) {
 	maps.DeleteFunc(m.lacking, func(key policy.Key, c lackingCopy) bool {
 		tt := m.topic(key.Topic)
-		_, isOffered := m.source(&c)
 		switch {
 		case Covers(tt.State, &c.digest):
 			delete(m.rejected, key)
@@ -152,7 +156,7 @@ func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, n
 		case m.isAbandoned(&c, now):
 			delete(m.rejected, key)
 			return true
-		case !isOffered && m.Fits(key.Topic, &c.digest):
+		case m.isUnobtainable(tt, &c, now):
 			delete(m.rejected, key)
 			return true
 		case m.node.IsMember(key.Owner) && !m.Fits(key.Topic, &c.digest):
@@ -161,6 +165,22 @@ func (m *Budget) pruneLacking(unwanted func(string, *gossipstate.Digest) bool, n
 		return now.Sub(c.at) > LackingFor
 	})
 	m.exceeded = len(m.lacking) > 0
+}
+
+// isUnobtainable reports whether c has gone with the peers that offered it. A silent peer may be running behind a partition, so
+// the node waits for it, unless it could not take the copy even if it were empty.
+func (m *Budget) isUnobtainable(tt *topic, c *lackingCopy, now time.Time) bool {
+	switch {
+	case slices.ContainsFunc(c.sources, m.node.Runs):
+		return false
+	case now.Sub(c.at) < offersWithin:
+		return false
+	case m.excludes(tt, &c.digest):
+		return true
+	case !m.node.IsMember(c.digest.Owner): // nothing shows whether it runs, but a flood must not keep the node waiting
+		return !c.proven && m.Fits(tt.Name, &c.digest)
+	}
+	return !slices.ContainsFunc(c.sources, m.node.Silent)
 }
 
 // isAbandoned reports whether all nodes that have c have been away for ForgetAfter. Its owner may still be a member:
@@ -194,6 +214,15 @@ func (m *Budget) NoteNotOffered(key policy.Key, peer wire.ID) (hadOffered bool) 
 	c.sources = without(c.sources, peer)
 	m.lacking[key] = c
 	return true
+}
+
+// NoteAgrees records that peer has the same copies of a topic as this node, and so none of the lacking ones.
+func (m *Budget) NoteAgrees(topic string, peer wire.ID) {
+	for key := range m.lacking {
+		if key.Topic == topic {
+			m.NoteNotOffered(key, peer)
+		}
+	}
 }
 
 // Request is a copy to pull, and the peer that offered it.
@@ -276,12 +305,17 @@ func (r rejectedCopies) hasTopic(topic string) bool {
 	return false
 }
 
-// FilterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered by peer. It modifies hashes.
+// FilterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered by peer. hashes are
+// all that only the peer has, so it no longer counts as a source of the other rejected copies. It modifies hashes.
 func (m *Budget) FilterHashes(topic string, peer wire.ID, k *reconcile.Sketch, hashes []uint64, now time.Time) []uint64 {
 	keys := map[uint64]policy.Key{}
 	for key, c := range m.rejected {
-		if key.Topic == topic {
-			keys[k.Hash(&c.item)] = key
+		if key.Topic != topic {
+			continue
+		}
+		keys[k.Hash(&c.item)] = key
+		if peer != key.Owner { // which may have a later version
+			m.NoteNotOffered(key, peer)
 		}
 	}
 	return slices.DeleteFunc(hashes, func(hash uint64) bool {
