@@ -45,10 +45,10 @@ func (m *member) recallDeath(death Accusation) bool {
 // Synced adopts the verdicts that other nodes reached before this node knew the member. Call it after each complete sync,
 // once the accusations have been passed to Accuses.
 //
-// A suspect is dead without a timeout if it has not been seen alive since this table was created and the other live members
-// have a quorum against it. With Config.Trusting one confirmed accusation is enough, because the other accusers may have
-// restarted or left. A running member signs a new digest as soon as an accusation is confirmed, and the sync would have
-// brought that digest.
+// A suspect is dead without a timeout if it has not been seen alive since this table was created and a live member has
+// confirmed an accusation of it. The other accusers may have restarted or left. A running member signs a new digest as soon as an
+// accusation is confirmed, and the sync would have brought that digest. A quorum would not stop an attacker: a starting node cannot tell
+// new identities from old ones.
 func (t *Table) Synced(now time.Time) (all []Transition) {
 	now = t.observe(now)
 	first := !t.synced
@@ -65,12 +65,8 @@ func (t *Table) Synced(now time.Time) (all []Transition) {
 			}
 		}
 	}
-	need := 1
-	if !t.cfg.Trusting {
-		need = max(1, min(MaxQuorum, t.living()-2)) // without this node and the accused
-	}
 	for _, m := range accused {
-		if m.status == Suspect && m.reportedBeat <= m.verifier.index && t.tally(m, now).counted >= need {
+		if m.status == Suspect && m.reportedBeat <= m.verifier.index && t.tally(m, now).counted > 0 {
 			details := transitionDetails{reason: "declared dead before this node started", accusers: t.accusers(m, now), inherited: true}
 			all = append(all, t.setStatus(m, Dead, details, now)...)
 		}

@@ -35,7 +35,7 @@ func TestSyncedAdoptsOnlyOldConfirmedVerdicts(t *testing.T) {
 		want            string
 	}{
 		"quorum":                    {arrival: old, accusers: 3, want: "dead"},
-		"no quorum":                 {arrival: old, accusers: 2, want: "suspect"},
+		"one accuser":               {arrival: old, accusers: 1, want: "dead"},
 		"one trusted accuser":       {arrival: old, accusers: 1, trusting: true, want: "dead"},
 		"not confirmed":             {arrival: old, accusers: 3, early: true, want: "suspect"},
 		"alive since the start":     {arrival: Arrival{Heard: epoch}, accusers: 3, want: "suspect"},

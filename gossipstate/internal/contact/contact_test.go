@@ -168,6 +168,17 @@ func TestFloodOfNewIdentitiesCutsNoNodeOff(t *testing.T) {
 	require.Equal(t, Current, n.set(liveness.Dead, 2, 3, 4))
 }
 
+func TestNodeThatLosesAllItsNewNeighboursIsCutOff(t *testing.T) {
+	n := newNode(2)
+	for i := range n.Members {
+		n.Members[i].Unproven = true
+	}
+	n.Open = true
+	require.Equal(t, Current, n.sync(1, Current))
+	require.Equal(t, CutOff, n.set(liveness.Dead, 0, 1))
+	require.Equal(t, CutOff, n.after(time.Hour))
+}
+
 func TestSplitTopicIsCutOffAndRefusedNodeIsNotAdmitted(t *testing.T) {
 	n := currentNode(4)
 	n.Unreachable = map[string][]wire.ID{"shop": {{1}}}

@@ -73,11 +73,15 @@ func (p *partition) update(v *View, own State) (silent []wire.ID) {
 	alive, expected := 0, 0
 	hasNeighbour := slices.ContainsFunc(v.Members, isLiveNeighbour)
 	writesOff := own == Current || (v.Open && hasNeighbour)
+	reliesOnUnproven := !slices.ContainsFunc(v.Members, func(m Member) bool { return isLiveNeighbour(m) && !m.Unproven })
 	p.dead = nil
 	for i := range v.Members {
 		m := &v.Members[i]
 		if m.Status == liveness.Alive {
 			alive++
+		}
+		if reliesOnUnproven && isLiveNeighbour(*m) {
+			p.expected[m.ID] = true // it is all the network that this node has
 		}
 		if !p.expects(m, writesOff, v.Now) {
 			delete(p.expected, m.ID)
