@@ -82,6 +82,24 @@ func TestAfterARevertOnlyAProvenOldKeyCountsAsDeleted(t *testing.T) {
 	}
 }
 
+func TestAfterARestartOnlyAProvenOldKeyCountsAsDeleted(t *testing.T) {
+	for settled, want := range map[Version]map[string]string{1: {"new": "x"}, 0: {"new": "x", "old": "x"}} {
+		m := newMortal(t)
+		m.do(set("old", "x"))
+		revert := m.save()
+		m.forgetBefore = ForgetAll
+		m.do(del("old"))
+		m.do()
+		peer := m.backup()
+		revert()
+		m.do(set("new", "x")) // at a version below the peer's floor
+		m.startOn(m.state)
+		m.settled = settled
+		m.meet(peer)
+		require.Equal(t, want, view(peer))
+	}
+}
+
 func TestAnOwnerThatLowersAClockIsNotTakenForAFork(t *testing.T) {
 	m := newMortal(t)
 	m.do(Mutation{Key: "k", Value: []byte("high"), Clock: 5})

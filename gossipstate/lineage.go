@@ -43,6 +43,11 @@ func Includes(d *Digest, generation Generation, version Version) bool {
 	return version <= historyOf(d).upTo(generation)
 }
 
+// Omits reports whether the lineage of d has no room to tell whether it includes the given state.
+func Omits(d *Digest, generation Generation, version Version) bool {
+	return generation <= historyOf(d).trimmed && !Includes(d, generation, version)
+}
+
 // VersionAt returns the last version that the state under d includes of the generations up to the given one: 0 if it
 // continues none of them, and the largest possible version if they are too old to be listed in its lineage.
 func VersionAt(d *Digest, generation Generation) (version Version) {

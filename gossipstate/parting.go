@@ -1,6 +1,7 @@
 package gossipstate
 
 import (
+	"math"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
@@ -17,35 +18,45 @@ type parting struct {
 	base Version
 	// ourDrops is the version up to which an entry that ours lacks was deleted there, and its tombstone dropped since.
 	ourDrops Version
-	mayFork  bool // both may have signed the versions above base in that generation
-	reverted bool // see Recovered.Reverted
+	// ambiguous is the last version of that generation, above base, that both may have signed; 0 if there is none.
+	ambiguous Version
+	reverted  bool // see Recovered.Reverted
 }
 
 // partingOf compares the state of a process, which may be nil, with one that it has lost.
 //
-// After a start on an old disk, the lineages give the base. After a revert they give too high a version, because the process
-// cannot know which of its writes preceded the snapshot. Only a proof counts then: with too low a base, a key whose tombstone is
-// gone can return, but with too high a one, a write would be taken for deleted.
+// The lineages give too high a base if the owner was reverted, because it cannot know which of its writes preceded the snapshot.
+// Nor can it tell, once it has restarted, whether it was reverted. So only a proof counts: with too low a base, a key whose
+// tombstone is gone can return, but with too high a one, a write would be taken for deleted.
 func (s *State) partingOf(ours, theirs *copyOf, lost Lost) parting {
 	own := ours.digestOrZero()
 	mine, other := historyOf(&own), historyOf(&theirs.digest)
+	for generation, version := range lost.Omitted {
+		mine.add(ancestor{Generation: generation, Version: version})
+	}
 	last, before := mine.shared(other)
 	p := parting{owner: theirs.digest.Owner, generation: last.Generation, base: last.Version}
-	if last.Generation > max(mine.settled, other.settled) {
-		p.reverted = slices.Contains(lost.Own, last.Generation)
-		p.mayFork = p.reverted || s.forked(ours, theirs, last.Version)
+	isRecent := last.Generation > max(mine.settled, other.settled)
+	p.reverted = isRecent && slices.Contains(lost.Own, last.Generation)
+	switch {
+	case !isRecent:
+	case p.reverted, s.forked(ours, theirs, last.Version):
+		p.ambiguous = math.MaxUint64
+	case last.Version == theirs.digest.Version: // it is an earlier state of ours
+	case s.cfg.Domain.Topic == Members: // in doubt, a removed right stays removed
+	default:
+		p.ambiguous = last.Version
 	}
-	if p.mayFork {
+	if p.ambiguous > 0 {
 		proven := max(before, newestEqual(ours, theirs))
-		if lost.Held > proven && !s.forked(ours, theirs, lost.Held) { // the peer may have been reverted too
-			proven = lost.Held
+		for _, held := range []Version{lost.Held, lost.Settled} {
+			if held > proven && !s.forked(ours, theirs, held) { // the peer may have been reverted too
+				proven = held
+			}
 		}
 		p.base = min(last.Version, proven)
 	}
 	p.ourDrops = min(p.base, own.Floor)
-	if theirs.digest.Generation <= mine.trimmed && !p.mayFork {
-		p.ourDrops = own.Floor // it may be an ancestor that was trimmed from our lineage
-	}
 	return p
 }
 
@@ -66,5 +77,8 @@ func newestEqual(a, b *copyOf) (version Version) {
 
 // isAmbiguous reports whether both states may have a commit with that name.
 func (p *parting) isAmbiguous(commit origin.Source) bool {
-	return p.mayFork && commit.Owner == p.owner && commit.Generation == p.generation && commit.Version > p.base
+	if commit.Owner != p.owner || commit.Generation != p.generation {
+		return false
+	}
+	return p.base < commit.Version && commit.Version <= p.ambiguous
 }

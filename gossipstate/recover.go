@@ -21,6 +21,10 @@ type Lost struct {
 	Held  Version // a version of the owner's present history that this peer was seen to hold earlier; 0 if unknown
 	// Own lists the generations in which the running process has signed the owner's present state.
 	Own []Generation
+	// Settled is a version of the owner's present history that all holders have had; 0 if unknown.
+	Settled Version
+	// Omitted holds the last version of those earlier generations that the present state includes, but has no room to list.
+	Omitted map[Generation]Version
 }
 
 // Recovered describes a merge.

@@ -21,6 +21,8 @@ type mortal struct {
 	t            tester
 	now          time.Time
 	own          []Generation // of the running process
+	settled      Version
+	omitted      map[Generation]Version
 	forgetBefore uint64
 }
 
@@ -90,7 +92,8 @@ func (m *mortal) mergeHeld(lost *State, held Version) Recovered {
 		m.self.Generation = max(theirs.Generation+1, generationAt(m.tick()))
 		m.own = append(m.own, m.self.Generation)
 	}
-	p, recovered, err := m.state.PrepareMerge(m.self, Lost{lost, held, m.own}, m.sign, m.tick(), m.forgetBefore)
+	returned := Lost{State: lost, Held: held, Own: m.own, Settled: m.settled, Omitted: m.omitted}
+	p, recovered, err := m.state.PrepareMerge(m.self, returned, m.sign, m.tick(), m.forgetBefore)
 	require.NoError(m.t, err)
 	m.state.Install(p)
 	m.signed(p)
@@ -254,9 +257,12 @@ func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 		m.do(del("deleted"))
 		restarts(m)
 		require.NoError(t, m.send(m.state, away))
+		require.Empty(t, read(away, "deleted"))
+
+		omitted, _ := replayed.Item(m.self.ID)
+		m.omitted = map[Generation]Version{omitted.Generation: omitted.Version + 1}
 		m.meet(replayed)
 		require.Equal(t, view(away), view(replayed))
-		require.Empty(t, read(replayed, "deleted"))
 	})
 	t.Run("the owner still merges what it lost", func(t *testing.T) {
 		m := newMortal(t)
@@ -266,6 +272,8 @@ func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 		peer := m.backup()
 		m.startOn(old)
 		restarts(m)
+		m.forgetBefore = ForgetAll
+		m.do(del("starts")) // the floor passes the lost writes
 		m.meet(peer)
 		require.Equal(t, "new", read(peer, "color"))
 		require.Equal(t, "x", read(peer, "added"))

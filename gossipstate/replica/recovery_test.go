@@ -8,10 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -192,6 +194,41 @@ func TestOnlyAPlainWriteOfAnOwnKeyBeatsTheLostOnes(t *testing.T) {
 			require.Equal(t, value, string(got.Value), key)
 		}
 	})
+}
+
+func TestOwnKeysSurviveMoreRestartsThanALineageLists(t *testing.T) {
+	for _, wiped := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			m, holder, third := c.machine(), c.start(), c.start()
+			c.connect(m.node, holder)
+			m.set(t, "~/key", "x")
+			c.agree(m.node, holder)
+			if wiped {
+				m.bootFrom(nil)
+			} else {
+				m.restart()
+				m.force("main", gossipstate.Mutation{Key: "~/key", Delete: true})
+			}
+			m.set(t, "other", "x")
+			m.force("main", gossipstate.Mutation{Key: "other", Delete: true})
+			m.inLoop(t, func(l *loop) {
+				collect := lifetime.Commit{Topic: "main", Purpose: lifetime.Collect, ForgetBefore: gossipstate.ForgetAll}
+				assert.NoError(t, l.holder.CommitDecided(collect, time.Now()))
+			})
+			for range 18 {
+				m.restart()
+			}
+			c.connect(m.node, third)
+			c.agree(m.node, third)
+			c.connect(holder, third)
+			time.Sleep(10 * time.Second)
+			c.connect(holder, m.node)
+			c.agree(m.node, holder, third)
+			_, err := third.topic(t).Get(t.Context(), "~/key", m.host.ID())
+			require.Equal(t, wiped, err == nil, "the key stays unless it was deleted")
+		})
+	}
 }
 
 func TestOwnerRecoversAgainFromALaterPeerWithANewerCopy(t *testing.T) {

@@ -47,7 +47,8 @@ type write struct {
 	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
 	firstExcuse exception // for the statistics
 
-	startsWithout int // how often its node has started on a disk that lacks it
+	unsettled        bool // its author has started on an old disk that had it, and no proof that all holders had it
+	tombstoneDropped bool // its author has since dropped a tombstone of its key
 }
 
 func (w *write) isDelete() bool { return w.value == "" }
@@ -105,6 +106,7 @@ type checker struct {
 	rare       []exception // see useRare
 	branches   []*branch   // see history_hidden_revert_test.go
 	forks      []fork
+	restored   map[*node]bool // the nodes that are about to start on an old disk
 
 	signedLists []*gossipstate.Access // by the authority, oldest first
 
@@ -120,7 +122,7 @@ func newChecker(s *Sim, strict bool) *checker {
 		memory: map[*node]readings{}, disk: map[*node]readings{},
 		dirty: map[*node]bool{}, checked: map[*process]uint64{}, forgotten: writeSet{},
 		lastDrop: map[*node]time.Duration{}, dropped: map[string][]droppedTombstone{},
-		lastSigned: map[ownKey]gossipstate.Record{},
+		lastSigned: map[ownKey]gossipstate.Record{}, restored: map[*node]bool{},
 	}
 	s.watcher = c
 	return c
@@ -192,6 +194,7 @@ func (c *checker) started(p *process) {
 	c.memory[p.node] = readings{}
 	maps.Copy(c.memory[p.node], c.disk[p.node])
 	c.checked[p], c.dirty[p.node] = 0, true
+	c.noteUnsettled(p)
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
 		state := mainStateOf(p)
 		r := state.Visible(state.Get(key))
@@ -199,7 +202,6 @@ func (c *checker) started(p *process) {
 			c.note(key, "  n%d starts without the value of a revoked author", p.node.index)
 			c.dropRevoked(p.node, key)
 		}
-		c.noteStart(p.node, key)
 		c.shows(p, key, r)
 	}
 	c.flushed(p)

@@ -318,6 +318,7 @@ func (f *fleet) replaceDisk(n *node, from diskSnapshot) bool {
 	f.note("", "n%d gets its disk of %.3f", n.index, from.at.Seconds())
 	f.disk[n] = from.readings
 	f.excuseLostDisk(f.holders())
+	f.restored[n] = true
 	f.s.Restore(n.index, from.backup)
 	return true
 }

@@ -47,6 +47,11 @@ func (c *checker) noteFork(n *node, from savedMachine) {
 
 // extendBranches examines a change that n has signed.
 func (c *checker) extendBranches(n *node, pending *gossipstate.Pending) {
+	for _, key := range pending.Removed() {
+		for _, v := range c.writes[key] {
+			v.tombstoneDropped = v.tombstoneDropped || v.node == n
+		}
+	}
 	for _, b := range c.branches {
 		if b.node != n || b.merged {
 			continue
@@ -73,16 +78,30 @@ func (c *checker) revertHidesDelete(v *write) bool {
 	})
 }
 
-// revertHidesLoss reports whether v is on one branch of its author, and the floor of the other has passed its version. No node can
-// tell v from a write that the other branch has deleted.
+// revertHidesLoss reports whether v was lost with a revert, and the floor of its author has passed its version before the merge.
+// No node can tell that from a delete which it has missed.
 func (c *checker) revertHidesLoss(v *write) bool {
 	return slices.ContainsFunc(c.forks, func(f fork) bool {
-		switch {
-		case f.lost.node != v.node, f.saved[v]:
-			return false
-		case f.before[v]:
-			return f.resumed.floor > v.version
-		}
-		return f.lost.floor > v.version
+		return f.lost.node == v.node && !f.saved[v] && f.before[v] && f.resumed.floor > v.version
 	})
+}
+
+// lostBranchHides reports whether v was made after a revert, at a version that the floor of the lost state has passed.
+func (c *checker) lostBranchHides(v *write) bool {
+	return slices.ContainsFunc(c.forks, func(f fork) bool {
+		return f.lost.node == v.node && !f.before[v] && f.lost.floor > v.version
+	})
+}
+
+// noteUnsettled marks the writes of p's node that it cannot tell from those made after a revert, if p starts on an old disk.
+func (c *checker) noteUnsettled(p *process) {
+	isRestored := c.restored[p.node]
+	if delete(c.restored, p.node); !isRestored || p.Topic(mainTopicName) == nil {
+		return
+	}
+	own, _ := mainStateOf(p).Item(p.node.id)
+	settled := p.Life.Ancestry(mainTopicName).Settled
+	for _, v := range c.valuesBy(p.node) {
+		v.unsettled = v.unsettled || settled < v.version && v.version <= own.Version
+	}
 }

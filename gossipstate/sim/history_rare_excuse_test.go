@@ -11,7 +11,7 @@ import (
 
 const (
 	successorAway      exception = "only holder of the successor away"
-	lostDuringRecovery exception = "lost during recovery"
+	unsettledOnOldDisk exception = "unsettled on a restored disk"
 	recoveryTie        exception = "tie in a recovery"
 	hiddenRevert       exception = "hidden revert"
 	onlyFollowerHadIt  exception = "only a follower had the delete and the value"
@@ -19,28 +19,16 @@ const (
 	outdatedRule       exception = "outdated write rule"
 )
 
-// maxRecoveryRestarts is how often a node may restart before it has got its lost writes back.
-const maxRecoveryRestarts = 16
-
-// noteStart counts a start of n for those of its own writes that it has lost with a disk.
-func (c *checker) noteStart(n *node, key string) {
-	for _, w := range c.writes[key] {
-		if w.node == n && !c.isStored(w, []*node{n}) {
-			w.startsWithout++
-		}
-	}
-}
-
 // excuseRareLoss reports whether p may lose v although no write has ended it.
 func (c *checker) excuseRareLoss(p *process, v *write) bool {
 	heard := c.holdersHeardBy(p)
 	isAway := func(w *write) bool { return w.replaces[v] && !c.isStored(w, heard) }
 	hiddenSuccessor := slices.IndexFunc(c.writes[v.key], func(w *write) bool { return w.replaces[v] && c.revertHidesLoss(w) })
 	switch {
-	case v.startsWithout > maxRecoveryRestarts:
-		c.allowLoss(v, c.useRare(lostDuringRecovery))
 	case c.revertHidesLoss(v):
 		c.allowLoss(v, c.useRare(hiddenRevert))
+	case p.node != v.node && c.lostBranchHides(v): // until its author has merged the two
+		c.noteExcuse(v, c.useRare(hiddenRevert))
 	case hiddenSuccessor >= 0: // v was withdrawn for that write, and the key goes with it
 		c.allowLoss(c.writes[v.key][hiddenSuccessor], c.useRare(hiddenRevert))
 	case slices.ContainsFunc(c.writes[v.key], isAway):
@@ -64,6 +52,8 @@ func (c *checker) excuseRareReturn(p *process, r gossipstate.Record, was reading
 		c.noteExcuse(v, c.useRare(recoveryTie))
 	case c.revertHidesDelete(v):
 		c.allowReturn(v, c.useRare(hiddenRevert))
+	case v.unsettled && v.tombstoneDropped:
+		c.allowReturn(v, c.useRare(unsettledOnOldDisk))
 	case slices.ContainsFunc(successors, isHidden) && !slices.ContainsFunc(successors, mustCount):
 		c.noteExcuse(v, c.useRare(outdatedRule))
 	case !c.isLate(v, v):

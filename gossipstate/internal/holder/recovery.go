@@ -119,6 +119,16 @@ func (h *Holder) mayBeLost(tt *Topic, d *gossipstate.Digest, from gossipstate.ID
 	return tt.Lacks(d.Generation, d.Version) || h.recovery.fetches[fetchKey{tt.Name, from}]
 }
 
+// mayHideRevert reports whether a starting node must merge the newer state under d, although that seems to continue its own. The
+// node may have been reverted before it stopped, and the floor of d would then remove its latest writes.
+func (h *Holder) mayHideRevert(tt *Topic, d *gossipstate.Digest) bool {
+	own, _, held := tt.State.Digest(h.Self)
+	if !held || tt.Name == wire.Members || d.Compare(&own) <= 0 {
+		return false
+	}
+	return min(d.Floor, own.Version) > h.Life.Ancestry(tt.Name).Settled
+}
+
 // isRecovering reports whether a state of this node on tt is being fetched from a peer, or waits to be merged.
 func (h *Holder) isRecovering(tt *Topic) bool {
 	for key := range h.recovery.fetches {
@@ -235,7 +245,8 @@ func (h *Holder) merge(tt *Topic, lost recovery.Returned, now time.Time) error {
 	if err := errors.Join(h.renew(now), h.SignSalvaged(tt, now)); err != nil {
 		return err
 	}
-	returned := gossipstate.Lost{State: lost.State, Held: h.versionHeldBy(tt, lost.From), Own: tt.own.generations}
+	returned := h.Life.Ancestry(tt.Name)
+	returned.State, returned.Held, returned.Own = lost.State, h.versionHeldBy(tt, lost.From), tt.own.generations
 	pending, recovered, err := tt.State.PrepareMerge(h.selfOn(tt.Name), returned, h.env.Sign, h.env.Wall(now), h.Life.ForgetBefore(tt.Name, now))
 	if err != nil {
 		return err

@@ -32,6 +32,24 @@ func (h *Holder) scheduleRecovery(tt *Topic, d *gossipstate.Digest, now time.Tim
 	}
 }
 
+// awaitsOwner reports whether this member must return its copy to the running owner of d, because the lineage of d cannot tell
+// whether it includes that copy. Shared keys would be pinned, but only their owner can keep owned ones.
+func (h *Holder) awaitsOwner(tt *Topic, d *gossipstate.Digest) bool {
+	held, isHeld := tt.State.Item(d.Owner)
+	switch {
+	case !isHeld, held.Generation >= d.Generation, !gossipstate.Omits(d, held.Generation, held.Version):
+		return false
+	case d.Owner == h.Self, h.follows():
+		return false
+	}
+	if known, _ := h.Members().State.Item(d.Owner); known.Generation >= d.Generation && IsGone(h.Live.Status(d.Owner)) {
+		return false
+	}
+	return slices.ContainsFunc(tt.State.ListOwned(d.Owner, gossipstate.OwnedPrefix), func(r gossipstate.Record) bool {
+		return r.Live() && !gossipstate.Internal(r.Entry.Key)
+	})
+}
+
 // discardDiverged drops the copy of owner if err shows that a member's copy lacks some of its writes, and reports whether it did.
 // It is for a node that returns no lost writes, and would otherwise never agree with the members again.
 func (h *Holder) discardDiverged(topic string, owner wire.ID, err error, now time.Time) bool {

@@ -51,6 +51,10 @@ func (h *Holder) Receive(tt *Topic, v *wire.Verified, a Arrival, now time.Time) 
 		if tt.Name == wire.Members {
 			h.Me.noteLife(digest, a.beat)
 		}
+		if h.mayHideRevert(tt, digest) {
+			outcome, err = h.collectLost(tt, v, a, now)
+			return outcome, false, err
+		}
 	} else if why := h.Refusal(tt, v.Update(), a, now); why != "" {
 		h.count(countDropped, why)
 		return gossipstate.Stale, false, nil
@@ -150,6 +154,9 @@ func (h *Holder) apply(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (o
 func (h *Holder) applyToState(tt *Topic, v *wire.Verified, from wire.ID, now time.Time) (gossipstate.Result, error) {
 	if u := v.Update(); u.Digest.Owner != h.Self && tt.lacksBeginning(u, from) {
 		return gossipstate.Result{Outcome: gossipstate.Gap}, nil
+	}
+	if h.awaitsOwner(tt, &v.Update().Digest) {
+		return gossipstate.Result{}, gossipstate.ErrDiverged
 	}
 	result, err := tt.State.Apply(v, from, now)
 	if h.cfg.Tracer != nil {

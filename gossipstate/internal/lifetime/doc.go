@@ -15,6 +15,8 @@
 //  3. C fetches all that B holds, finds no later write of k, and ends the pin (rule 4).
 //  4. Had C adopted k meanwhile, A and B would refuse its copy, and C would withdraw the value (rule 3).
 //
+// A key that a restored or reverted owner lacks counts as deleted only with evidence (ancestry.go).
+//
 // A silent owner is forgotten once no shared key depends on it (forget.go). Anyone can create owners in an open
 // network, so its operator may choose time limits instead (dormant.go).
 //

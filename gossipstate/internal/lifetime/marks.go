@@ -35,6 +35,8 @@ type mark struct {
 // keyFilter is a Bloom filter with one bit for each key. It excludes few keys once it holds more than about a hundred.
 type keyFilter uint64
 
+const allKeys = ^keyFilter(0)
+
 func filterOf(entries []gossipstate.Record) (filter keyFilter) {
 	for _, r := range entries {
 		filter |= filterBit(r.Entry.Key)
@@ -52,8 +54,8 @@ func marksOf(d *wire.Digest, newest uint64, keys keyFilter) (marks []mark) {
 		m.Generation, m.Version = a.Generation, a.Version
 		marks = append(marks, m)
 	}
-	if history.Trimmed != 0 {
-		m.Generation, m.Version, m.AndEarlier = history.Trimmed, marks[0].Version, true
+	if history.Settled != 0 {
+		m.Generation, m.Version, m.AndEarlier = history.Settled, marks[0].Version, true
 		marks = append(marks, m)
 	}
 	return marks

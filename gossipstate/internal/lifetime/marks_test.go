@@ -13,7 +13,7 @@ import (
 
 // These generations began at 100, 200, 300, 400 and 500 s.
 const (
-	omittedGeneration wire.Generation = (iota + 1) * 100 << 16
+	settledGeneration wire.Generation = (iota + 1) * 100 << 16
 	trimmedGeneration
 	listedGeneration
 	currentGeneration
@@ -23,8 +23,8 @@ const (
 // trimmedDigest has the floor 3. Its lineage lists only listedGeneration, up to version 10.
 func trimmedDigest() *wire.Digest {
 	var lineage []byte
-	for _, n := range []uint64{0, uint64(trimmedGeneration), uint64(listedGeneration), 10} {
-		lineage = binary.AppendUvarint(lineage, n)
+	for _, n := range []wire.Generation{settledGeneration, trimmedGeneration - settledGeneration, listedGeneration - settledGeneration, 10} {
+		lineage = binary.AppendUvarint(lineage, uint64(n))
 	}
 	return &wire.Digest{Generation: currentGeneration, Version: 20, Floor: 3, Lineage: wire.Lineage(lineage)}
 }
@@ -52,10 +52,11 @@ func TestADroppedCopyCoversOnlyWritesThatItCanHaveHad(t *testing.T) {
 		"reverted process, absent key":    {writeAt("absent", 150, listedGeneration, 10), noEvidence},
 		"reverted process, newer write":   {writeAt("held", 350, listedGeneration, 10), noEvidence},
 		"listed generation, lost version": {writeAt("held", 350, listedGeneration, 11), noEvidence},
-		"omitted generation, held key":    {writeAt("held", 150, omittedGeneration, 4), certain},
-		"omitted generation, newer write": {writeAt("held", 151, omittedGeneration, 4), noEvidence},
-		"omitted generation, absent key":  {writeAt("absent", 150, omittedGeneration, 4), noEvidence},
-		"omitted generation, below floor": {writeAt("absent", 151, omittedGeneration, 3), certain},
+		"settled generation, held key":    {writeAt("held", 150, settledGeneration, 4), certain},
+		"settled generation, newer write": {writeAt("held", 151, settledGeneration, 4), noEvidence},
+		"settled generation, absent key":  {writeAt("absent", 150, settledGeneration, 4), noEvidence},
+		"settled generation, below floor": {writeAt("absent", 151, settledGeneration, 3), certain},
+		"omitted generation":              {writeAt("held", 150, trimmedGeneration, 3), noEvidence},
 		"trimmed source, held key":        {trimmedWriteAt("held", 150, 4), certain},
 		"trimmed source, absent key":      {trimmedWriteAt("absent", 150, 4), noEvidence},
 		"trimmed source, below floor":     {trimmedWriteAt("absent", 150, 3), certain},
@@ -71,9 +72,10 @@ func TestAHeldCopyCoversOnlyWritesThatItCanHaveHad(t *testing.T) {
 		accounted bool
 		want      evidence
 	}{
-		"omitted generation, held key":       {writeAt("k", 150, omittedGeneration, 4), true, certain},
-		"omitted generation, absent key":     {writeAt("k", 150, omittedGeneration, 4), false, noEvidence},
-		"omitted generation, below floor":    {writeAt("k", 150, omittedGeneration, 3), false, certain},
+		"settled generation, held key":       {writeAt("k", 150, settledGeneration, 4), true, certain},
+		"settled generation, absent key":     {writeAt("k", 150, settledGeneration, 4), false, noEvidence},
+		"settled generation, below floor":    {writeAt("k", 150, settledGeneration, 3), false, certain},
+		"omitted generation":                 {writeAt("k", 150, trimmedGeneration, 3), true, noEvidence},
 		"trimmed source, held key":           {trimmedWriteAt("k", 350, 10), true, certain},
 		"trimmed source, absent key":         {trimmedWriteAt("k", 350, 10), false, noEvidence},
 		"trimmed source, below floor":        {trimmedWriteAt("k", 350, 3), false, certain},

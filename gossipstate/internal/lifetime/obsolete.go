@@ -78,17 +78,25 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 
 func (t *topic) obsoleteIn(u *wire.Update) (found []sourced) {
 	owner := u.Digest.Owner
-	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra) > 0
+	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.hasDropped(owner) || len(t.receipts.extra) > 0
 	for i := range u.Entries {
 		e := &u.Entries[i]
 		if isNew := len(e.Ext) == 0 && !wasDropped; isNew || !gossipstate.Shared(t.name, e.Key) {
 			continue
 		}
-		if w := (sourced{gossipstate.Record{Owner: owner, Entry: e}, history.SourceOf(e)}); t.isObsolete(&w) {
+		if w := (sourced{gossipstate.Record{Owner: owner, Entry: e}, history.SourceOf(e)}); !t.mayShowFork(&w) && t.isObsolete(&w) {
 			found = append(found, w)
 		}
 	}
 	return found
+}
+
+// mayShowFork reports whether w is unchanged since a commit that the held copy of its owner has too. If that copy lacks w, it has
+// never had it: the owner was reverted, and the state refuses the update until the owner has merged both.
+func (t *topic) mayShowFork(w *sourced) bool {
+	held, _ := t.state.Item(w.Owner)
+	isUnchanged := w.source.Owner == w.Owner && w.source.Version == w.Entry.Version
+	return isUnchanged && w.source.Generation == held.Generation && w.source.Version <= held.Version
 }
 
 func (t *topic) noteRefused(d *wire.Digest, found []sourced) *refusedCopy {

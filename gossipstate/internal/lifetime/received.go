@@ -91,11 +91,21 @@ func (r *receipts) add(m mark) {
 	}
 }
 
-func (r *receipts) forget(owner wire.ID) {
+func (r *receipts) forget(owner wire.ID) { r.remove(owner, func(mark) bool { return true }) }
+
+// remove removes the marks of owner that match.
+func (r *receipts) remove(owner wire.ID, matches func(mark) bool) {
+	var kept []mark
 	for _, m := range r.marks[owner] {
-		r.count, r.sum, r.changed = r.count-1, r.sum-m.checksum(), true
+		if matches(m) {
+			r.count, r.sum, r.changed = r.count-1, r.sum-m.checksum(), true
+		} else {
+			kept = append(kept, m)
+		}
 	}
-	delete(r.marks, owner)
+	if delete(r.marks, owner); kept != nil {
+		r.marks[owner] = kept
+	}
 }
 
 // discount stops all of an owner's values from counting as received. It keeps the time by which the owner's tombstones
@@ -190,7 +200,11 @@ func (t *topic) covered(w *sourced) evidence {
 	marks := t.receipts.marks[w.source.Owner]
 	isOfAnotherBranch := w.Entry != nil && t.state.NeverHad(w.source, w.Record)
 	if d, _, held := t.state.Digest(w.source.Owner); held && !isOfAnotherBranch {
-		marks = append(marksOfHeld(&d, w.Entry != nil && t.accountsFor(d.Owner, w.Record)), marks...)
+		accounted, floor := w.Entry != nil && t.accountsFor(d.Owner, w.Record), d.Floor
+		if accounted {
+			floor = d.Version
+		}
+		marks = slices.Concat(marksOfHeld(&d, accounted), omittedOf(marks, floor, 0, allKeys), marks)
 	}
 	return coveredBy(marks, w)
 }
@@ -285,7 +299,10 @@ func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep b
 	case !keep:
 		t.receipts.discount(d.Owner, newest)
 	default:
-		for _, m := range marksOf(d, newest, filterOf(entries)) {
+		keys := filterOf(entries)
+		omitted := omittedOf(t.receipts.marks[d.Owner], d.Floor, newest, keys)
+		t.receipts.remove(d.Owner, mark.isOmitted)
+		for _, m := range append(omitted, marksOf(d, newest, keys)...) {
 			t.receipts.add(m)
 		}
 	}

@@ -30,6 +30,7 @@ const (
 	droppedRecord    = "dropped/"
 	clockRecord      = "clock/"
 	ownedClockRecord = "owned-clock/"
+	settledRecord    = "settled/"
 )
 
 type storedExtra struct {
@@ -56,7 +57,11 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	dropped, errDropped := read(droppedRecord + name)
 	t.droppedTime.value, _ = binary.Uvarint(dropped)
 	errClock := t.loadDroppedClocks(read)
-	err := errors.Join(errUnverified, errReceived, errDropped, errClock, t.copies.Decode(unverified), t.loadPins(read))
+	settled, errSettled := read(settledRecord + name)
+	if own, _ := t.state.Item(e.cfg.Self); own.Version > 0 { // otherwise the versions start again
+		t.settledVersion.value, _ = binary.Uvarint(settled)
+	}
+	err := errors.Join(errUnverified, errReceived, errDropped, errSettled, errClock, t.copies.Decode(unverified), t.loadPins(read))
 	t.loadOwn()
 	return err
 }
@@ -111,6 +116,10 @@ func (e *Engine) Save(write func(record string, value []byte) error, writeAfter 
 		if t.droppedTime.changed && !e.cfg.Follower {
 			writeAfter(droppedRecord+t.name, t.droppedTime.encode())
 			t.droppedTime.changed = false
+		}
+		if t.settledVersion.changed {
+			writeAfter(settledRecord+t.name, t.settledVersion.encode())
+			t.settledVersion.changed = false
 		}
 	}
 	e.mustSave = e.mustSave && err != nil
@@ -185,6 +194,7 @@ func (e *Engine) Erase(name string) {
 	t := e.topics[name]
 	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
 	t.droppedTime.changed, t.droppedClock.changed, t.droppedOwnedClock.changed = true, true, true
+	t.settledVersion.changed = true
 }
 
 // storedMaximum is a number that only increases, and is stored in a record of its own.

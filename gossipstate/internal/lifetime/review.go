@@ -268,7 +268,7 @@ func (t *topic) viewOf(r *Report) *peerView {
 			v.holdsDropped = true
 			continue
 		}
-		for _, m := range marksOfHeld(&d, false) {
+		for _, m := range append(marksOfHeld(&d, false), omittedOf(v.marks[c.Owner], d.Floor, 0, allKeys)...) {
 			if m.Version = min(m.Version, c.Version); m.Generation <= c.Generation {
 				put(&v.marks, m.Owner, append(v.marks[m.Owner], m))
 			}
@@ -340,6 +340,7 @@ func (t *topic) inheritMarks(peer wire.ID, r *Report) {
 		m.Hearsay = m.Hearsay || !believed
 		switch {
 		case m.Owner == t.cfg.Self && m.Version == 0:
+		case m.Owner == t.cfg.Self && m.isOmitted(): // it may be of a disk that this node has lost
 		case m.Version == 0, t.isRevoked(m.Owner):
 			own.add(mark{Owner: m.Owner, Newest: m.Newest}) // see discount
 		case t.covered(&last) < coveredBy([]mark{m}, &last):
@@ -388,7 +389,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 		_, heldHere := t.state.Item(p.Owner)
 		pinnedThere = pinnedThere && orphan.compare(id) >= 0
 		switch {
-		case p.kind == replaced && t.hiddenForGood(p):
+		case p.kind == replaced && (t.hiddenForGood(p) || t.mayBeLostWithDisk(p, theirs)):
 			p.kind, p.since = orphaned, t.now
 			t.setPin(p, Synced)
 		case succeeds(t.state.Latest(key), p.Record):

@@ -37,7 +37,7 @@ func TestAFalseMarkCannotMakeAWriterObjectUnderItsRule(t *testing.T) {
 	liar, writer := a.newMember(1, gossipstate.RoleMember), a.newMember(2, gossipstate.RoleMember)
 	a.edit(a.access.AllowWrite(a.id, "ruled"))
 	a.edit(a.access.AllowWrite(writer.id, "ruled"))
-	a.Reviewed("main", liar.id, &Report{marks: []mark{{Owner: writer.id, Generation: 1, Version: 99}}}, a.clock)
+	a.Reviewed("main", liar.id, &Report{marks: []mark{{Owner: writer.id, Generation: 1, Version: 99, Newest: 1}}}, a.clock)
 	update := &wire.Update{
 		Digest:  wire.Digest{Owner: writer.id, Generation: 1, Version: 1},
 		Entries: []wire.Entry{{Key: "open", Version: 1, Clock: 1}, {Key: "ruled", Version: 1, Clock: 1}},

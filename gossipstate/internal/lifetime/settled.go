@@ -68,7 +68,9 @@ func (e *Engine) updateHorizons() {
 				h.settled, h.others = earlier(h.settled, p.settled()), h.others || !e.Remembers(id)
 			}
 		}
-		t.horizon = h
+		if t.horizon = h; t != e.members {
+			t.updateSettledVersion()
+		}
 	}
 }
 
@@ -90,7 +92,7 @@ func (t *topic) isInTouch(forgotten map[wire.ID]time.Time) bool {
 			absent++
 		}
 	}
-	if present == 0 && t.receipts.count > 0 {
+	if present == 0 && t.receipts.count > len(t.Ancestry(t.name).Omitted) {
 		return false // the marks of other writers outlast their quarantine
 	}
 	return present >= absent

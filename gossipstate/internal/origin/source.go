@@ -45,14 +45,15 @@ func ParseLineage(encoded wire.Lineage) (settled, trimmed wire.Generation, ances
 // History lists the commits that one state of an owner includes.
 type History struct {
 	Owner     wire.ID
+	Settled   wire.Generation // generations up to this one count as included
 	Trimmed   wire.Generation // generations up to this one may be missing from Ancestors
 	Ancestors []Ancestor      // the last is the state itself
 }
 
 // HistoryOf returns the history of the state under d.
 func HistoryOf(d *wire.Digest) History {
-	_, trimmed, ancestors, _ := ParseLineage(d.Lineage)
-	return History{d.Owner, trimmed, append(ancestors, Ancestor{d.Generation, d.Version})}
+	settled, trimmed, ancestors, _ := ParseLineage(d.Lineage)
+	return History{d.Owner, settled, trimmed, append(ancestors, Ancestor{d.Generation, d.Version})}
 }
 
 // Source is the commit in which a write was first signed. The zero value means that it is unknown.
