@@ -150,6 +150,15 @@ func TestCleanOrGradualMemberLossesAreNotAPartition(t *testing.T) {
 	}
 }
 
+func TestNodeThatNoNeighbourHearsIsCutOffUntilItHasSynced(t *testing.T) {
+	n := currentNode(3)
+	n.Unheard = true
+	require.Equal(t, CutOff, n.after(0))
+	n.Unheard = false
+	require.Equal(t, CutOff, n.after(time.Second))
+	require.Equal(t, Current, n.sync(1, Current))
+}
+
 func TestFloodOfNewIdentitiesCutsNoNodeOff(t *testing.T) {
 	n := newNode(5)
 	for i := 2; i < 5; i++ {
@@ -157,6 +166,17 @@ func TestFloodOfNewIdentitiesCutsNoNodeOff(t *testing.T) {
 	}
 	n.sync(1, Current)
 	require.Equal(t, Current, n.set(liveness.Dead, 2, 3, 4))
+}
+
+func TestNodeThatLosesAllItsNewNeighboursIsCutOff(t *testing.T) {
+	n := newNode(2)
+	for i := range n.Members {
+		n.Members[i].Unproven = true
+	}
+	n.Open = true
+	require.Equal(t, Current, n.sync(1, Current))
+	require.Equal(t, CutOff, n.set(liveness.Dead, 0, 1))
+	require.Equal(t, CutOff, n.after(time.Hour))
 }
 
 func TestSplitTopicIsCutOffAndRefusedNodeIsNotAdmitted(t *testing.T) {
