@@ -21,6 +21,8 @@ type mortal struct {
 	t            tester
 	now          time.Time
 	own          []Generation // of the running process
+	settled      Version
+	omitted      map[Generation]Version
 	forgetBefore uint64
 }
 
@@ -90,7 +92,8 @@ func (m *mortal) mergeHeld(lost *State, held Version) Recovered {
 		m.self.Generation = max(theirs.Generation+1, generationAt(m.tick()))
 		m.own = append(m.own, m.self.Generation)
 	}
-	p, recovered, err := m.state.PrepareMerge(m.self, Lost{lost, held, m.own}, m.sign, m.tick(), m.forgetBefore)
+	returned := Lost{State: lost, Held: held, Own: m.own, Settled: m.settled, Omitted: m.omitted}
+	p, recovered, err := m.state.PrepareMerge(m.self, returned, m.sign, m.tick(), m.forgetBefore)
 	require.NoError(m.t, err)
 	m.state.Install(p)
 	m.signed(p)
@@ -168,6 +171,51 @@ func TestTheHigherClockWinsAMergeAndPeersWinATie(t *testing.T) {
 	}
 }
 
+func TestTheLatestWriteOfAnOwnedKeyWinsAMerge(t *testing.T) {
+	const key = OwnedPrefix + "ip"
+	plain := func(m *mortal, value string) {
+		m.do(Mutation{Key: key, Value: []byte(value), Ext: origin.MarkProcess(m.self.Generation)})
+	}
+	for name, tc := range map[string]struct {
+		lose  func(m *mortal, early *State, revert func())
+		want  string
+		clock Clock
+	}{
+		"on a new disk": {func(m *mortal, _ *State, _ func()) {
+			m.wipe()
+			plain(m, "new")
+		}, "new", 3},
+		"before a restart": {func(m *mortal, early *State, _ func()) {
+			m.startOn(early)
+			plain(m, "new")
+			m.startOn(m.state)
+		}, "new", 3},
+		"after a revert": {func(m *mortal, _ *State, revert func()) {
+			revert()
+			plain(m, "new")
+		}, "new", 3},
+		"not with a condition": {func(m *mortal, _ *State, _ func()) {
+			m.wipe()
+			m.do(set(key, "default"))
+		}, "second", 2},
+		"not from an old disk": {func(m *mortal, early *State, _ func()) { m.startOn(early) }, "second", 2},
+		"not from a snapshot":  {func(_ *mortal, _ *State, revert func()) { revert() }, "second", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMortal(t)
+			plain(m, "first")
+			early, revert := m.backup(), m.save()
+			plain(m, "second")
+			peer := m.backup()
+			tc.lose(m, early, revert)
+			m.meet(peer)
+			got := peer.GetOwned(m.self.ID, key).Entry
+			require.Equal(t, tc.want, string(got.Value))
+			require.Equal(t, tc.clock, got.Clock)
+		})
+	}
+}
+
 func TestADeletionWhoseTombstoneWasDroppedSurvivesAMerge(t *testing.T) {
 	m := newMortal(t)
 	m.do(set("theirs", "x"), set("ours", "x"), set("kept", "x"))
@@ -209,9 +257,12 @@ func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 		m.do(del("deleted"))
 		restarts(m)
 		require.NoError(t, m.send(m.state, away))
+		require.Empty(t, read(away, "deleted"))
+
+		omitted, _ := replayed.Item(m.self.ID)
+		m.omitted = map[Generation]Version{omitted.Generation: omitted.Version + 1}
 		m.meet(replayed)
 		require.Equal(t, view(away), view(replayed))
-		require.Empty(t, read(replayed, "deleted"))
 	})
 	t.Run("the owner still merges what it lost", func(t *testing.T) {
 		m := newMortal(t)
@@ -221,6 +272,8 @@ func TestSyncAndMergeWorkAfterMoreRestartsThanALineageLists(t *testing.T) {
 		peer := m.backup()
 		m.startOn(old)
 		restarts(m)
+		m.forgetBefore = ForgetAll
+		m.do(del("starts")) // the floor passes the lost writes
 		m.meet(peer)
 		require.Equal(t, "new", read(peer, "color"))
 		require.Equal(t, "x", read(peer, "added"))

@@ -8,10 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -160,6 +162,72 @@ func TestANodeThatStartsAloneOnAnOldOrEmptyStoreUndoesNothing(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestOnlyAPlainWriteOfAnOwnKeyBeatsTheLostOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		m, peer := c.machine(), c.start()
+		c.connect(m.node, peer)
+		want := map[string]string{"~/set": "new", "~/txn": "new", "~/if": "old", "~/txn-if": "old", "shared": "old"}
+		for key := range want {
+			m.set(t, key, "older")
+			m.set(t, key, "old")
+		}
+		c.agree(m.node, peer)
+
+		m.bootFrom(nil)
+		m.set(t, "~/set", "new")
+		m.set(t, "shared", "new")
+		_, err := m.topic(t).Set(t.Context(), "~/if", []byte("new"), WriteOptions{IfClock: new(gossipstate.Clock(0))})
+		require.NoError(t, err)
+		for key, conditions := range map[string][]Condition{"~/txn": nil, "~/txn-if": {{Key: "~/txn-if"}}} {
+			_, err = m.topic(t).Transact(t.Context(), Txn{If: conditions, Set: []TxnSet{{Key: key, Value: []byte("new")}}})
+			require.NoError(t, err)
+		}
+		c.connect(m.node, peer)
+		c.agree(m.node, peer)
+		for key, value := range want {
+			got, err := peer.topic(t).Get(t.Context(), key, m.host.ID())
+			require.NoError(t, err)
+			require.Equal(t, value, string(got.Value), key)
+		}
+	})
+}
+
+func TestOwnKeysSurviveMoreRestartsThanALineageLists(t *testing.T) {
+	for _, wiped := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			m, holder, third := c.machine(), c.start(), c.start()
+			c.connect(m.node, holder)
+			m.set(t, "~/key", "x")
+			c.agree(m.node, holder)
+			if wiped {
+				m.bootFrom(nil)
+			} else {
+				m.restart()
+				m.force("main", gossipstate.Mutation{Key: "~/key", Delete: true})
+			}
+			m.set(t, "other", "x")
+			m.force("main", gossipstate.Mutation{Key: "other", Delete: true})
+			m.inLoop(t, func(l *loop) {
+				collect := lifetime.Commit{Topic: "main", Purpose: lifetime.Collect, ForgetBefore: gossipstate.ForgetAll}
+				assert.NoError(t, l.holder.CommitDecided(collect, time.Now()))
+			})
+			for range 18 {
+				m.restart()
+			}
+			c.connect(m.node, third)
+			c.agree(m.node, third)
+			c.connect(holder, third)
+			time.Sleep(10 * time.Second)
+			c.connect(holder, m.node)
+			c.agree(m.node, holder, third)
+			_, err := third.topic(t).Get(t.Context(), "~/key", m.host.ID())
+			require.Equal(t, wiped, err == nil, "the key stays unless it was deleted")
+		})
 	}
 }
 
