@@ -116,10 +116,11 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 }
 
 // advertisesEarly decides whether this node stores its first record after firstAdvertise, or only when the first renewal would be
-// due. A record costs about ten connections, more than the node needs for its neighbours, and a response to a lookup holds only
-// sampleSize records. Of many nodes that start together, about that many therefore advertise early, as do all that lack neighbours.
+// due. A record costs about ten connections, more than the node needs for its neighbours, and each node that a lookup finds knows
+// further ones. Of many nodes that start together, only a few therefore advertise early, as do all that lack neighbours.
 func (d *Discovery) advertisesEarly() bool {
-	return d.shortage() != noShortage || rand.Int64N(d.count.candidates.Load()+1) < sampleSize
+	const few = 4 // guess
+	return d.shortage() != noShortage || rand.Int64N(d.count.candidates.Load()+1) < few
 }
 
 // lookupLoop looks up other nodes until ctx is done: repeatedly while there have been too few neighbours for longer

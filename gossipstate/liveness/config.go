@@ -166,6 +166,10 @@ func (c *Config) ChainLength(rng *rand.Rand) uint32 {
 	return longest - rng.Uint32N(longest/16)
 }
 
+// FirstChainLength returns a random length for the first chain of a process. It has a single strand, which halves the digest while
+// that is sent most often, and lasts for 20 minutes or more by default.
+func FirstChainLength(rng *rand.Rand) uint32 { return wire.MaxStrand - rng.Uint32N(wire.MaxStrand/2) }
+
 func (c *Config) longestChain() uint32 {
 	return uint32(min(max(c.ForgetAfter/2/c.BeatInterval, wire.MaxStrand), wire.MaxBeats))
 }

@@ -60,6 +60,9 @@ func (d driver) HasPeers() bool {
 
 func (d driver) NewChain() (seed [16]byte, length uint32) {
 	rand.Read(seed[:])
+	if d.t.view.Me.Chain == nil {
+		return seed, liveness.FirstChainLength(d.t.rng)
+	}
 	return seed, d.t.r.cfg.Liveness.ChainLength(d.t.rng)
 }
 

@@ -88,6 +88,8 @@ func (h *Holder) urgency(d *wire.Digest, result *gossipstate.Result, a Arrival) 
 		return news.Prompt
 	case d.Status == wire.Leaving, slices.ContainsFunc(result.Events, accuses):
 		return news.Urgent
+	case len(result.Events) == 0 && h.Live.Status(d.Owner) == liveness.Alive: // a new chain, which is sent long before the old one ends
+		return news.Prompt
 	case h.Live.Lived(d.Owner) < joiningFor:
 		return news.Prompt
 	}
