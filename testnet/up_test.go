@@ -128,7 +128,7 @@ func TestUpNamesTheNodeThatDisagrees(t *testing.T) {
 			children, err := l.start(t.Context(), p)
 			require.NoError(t, err)
 
-			ctx, cancel := Options{Deadline: time.Millisecond}.withDeadline(t.Context())
+			ctx, _, cancel := Options{Deadline: time.Millisecond}.withDeadline(t.Context(), 3)
 			defer cancel()
 			_, err = l.Converge(ctx, p, children)
 			requireCode(t, err, node.CodeTestnetFailed, node.ExitCheck)

@@ -179,7 +179,7 @@ var replicaMetrics = map[string][3]string{
 	replica.CountAccusation:  {"p2pnode_accusations_total", "result", "Accusation lists published, refutations signed, and malformed lists received."},
 	replica.CountProbe:       {"p2pnode_probes_total", "result", "Probes of silent members: direct dials, and indirect probes sent and served."},
 	replica.CountPublish:     {"p2pnode_rumors_published_total", "result", "Rumors published."},
-	replica.CountPush:        {"p2pnode_pushes_total", "event", "Push frames (survey for those about round trips) and grafts sent, duplicates received, messages handed over to subscribers, and push streams that failed or were refused."},
+	replica.CountPush:        {"p2pnode_pushes_total", "event", "Push frames (survey for those about members) and grafts sent, duplicates received, messages handed over to subscribers, and push streams that failed or were refused."},
 	replica.CountPushBytes:   {"p2pnode_push_bytes_total", "direction", "Bytes on push streams."},
 	replica.CountLagged:      {"p2pnode_events_dropped_total", "stream", "Events that slow watchers missed."},
 	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
