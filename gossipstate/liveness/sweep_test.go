@@ -9,9 +9,24 @@ import (
 
 func TestSweepsSuspectAnUndialableMemberOnlyOnce(t *testing.T) {
 	w := refutedInASweep(t)
-	w.table.scheduleSweep(w.now)
+	w.smallFailure()
 	w.run(2 * sweepPeriod)
 	require.Empty(t, w.changes())
+}
+
+func (w *world) smallFailure() {
+	for range sweepDeaths {
+		w.table.scheduleSweep(w.now)
+	}
+}
+
+func TestSingleDeathsStartNoSweep(t *testing.T) {
+	w, _ := largeTestbed(t, 100)
+	w.table.cfg.Trusting = true
+	for i := range 3 {
+		w.table.scheduleSweep(w.now.Add(time.Duration(i) * (massWindow + time.Second)))
+		require.Zero(t, w.table.sweep.due)
+	}
 }
 
 // refutedInASweep returns a testbed whose successor n was alive although a sweep could not reach it.
@@ -23,7 +38,7 @@ func refutedInASweep(t *testing.T) *world {
 	w.digest(successor)
 	w.changes()
 
-	w.table.scheduleSweep(w.now)
+	w.smallFailure()
 	w.run(2 * time.Second)
 	w.beat(id('a'), successor.chain.Beat(3))
 	require.Equal(t, []string{"n alive->suspect", "n suspect->alive"}, w.changes())
@@ -51,7 +66,7 @@ func TestProbeThatFailedInAnOutageIsRepeated(t *testing.T) {
 	other := w.table.members[id('b')]
 	w.table.setStatus(other, Dead, transitionDetails{inherited: true}, w.now)
 	w.table.refute(other, 0, other.owner, "a newer beat", w.now)
-	w.table.scheduleSweep(w.now)
+	w.smallFailure()
 	w.run(sweepPeriod + 2*time.Second)
 	require.Contains(t, w.changes(), "n alive->suspect")
 }

@@ -354,7 +354,7 @@ func TestNoMessageOfAnHonestNodeIsRefused(t *testing.T) {
 	total := w.Total()
 	require.Zero(t, total.Mismatches+total.Full+total.OverRate+total.OwnNewer)
 	require.Zero(t, total.BeatsForged+total.SyncsFailed+total.SyncsRefused)
-	require.Greater(t, total.Rumors, uint64(300))
+	require.Greater(t, total.Pushes, uint64(300))
 	for i := range w.nodes {
 		c := w.Liveness(i)
 		require.Zero(t, c.Suspected+c.BeatsForged+c.BeatsOverBudget+c.DigestsFull+c.DigestsClockwork)

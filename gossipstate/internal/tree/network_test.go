@@ -104,12 +104,6 @@ func (n *network) publish() {
 	}
 }
 
-func (n *network) carryLists() {
-	for _, m := range n.members {
-		m.node.Topic = wire.Members
-	}
-}
-
 // avoid makes member i publish that it avoids some of its peers.
 func (n *network) avoid(i int, peers ...int) {
 	list := graph.List{Peers: slices.Clone(n.graph.List(n.members[i].id).Peers)}

@@ -127,11 +127,6 @@ func TestWhoGetsTheChangesOfAPeerOutsideTheGraph(t *testing.T) {
 	n.graph.Set(n.members[4].id, graph.List{})
 	require.Equal(t, []int{1, 2}, n.pass(3, 4, 4), "a flood uses only edges")
 	require.Contains(t, n.pass(3, 0, 1), 4)
-
-	n.carryLists()
-	require.NotContains(t, n.pass(3, 0, 1), 4, "a list is not urgent")
-	require.Contains(t, n.pass(3, 3, 3), 4, "except the sender's own")
-	require.Equal(t, []int{1, 2}, n.pass(3, 4, 4), "a first list is flooded too")
 }
 
 func TestMessagesThatExpireBeforeTheyAreRoutedAreNotSent(t *testing.T) {

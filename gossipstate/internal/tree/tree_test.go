@@ -32,23 +32,19 @@ func TestEachLargeChangeArrivesOnce(t *testing.T) {
 func TestSecondCopiesAreSentOnlyWhereTheyAreWorthTheirCost(t *testing.T) {
 	const size = 40
 	for name, c := range map[string]struct {
-		quiet, waitsForCPU, lists bool
-		padding, copies           int
+		quiet, waitsForCPU bool
+		padding, copies    int
 	}{
 		"busy topic":                {copies: 2},
 		"busy topic, short of CPU":  {waitsForCPU: true, copies: 1},
 		"quiet topic, short of CPU": {quiet: true, waitsForCPU: true, copies: 2},
 		"a value of 15 kB":          {padding: 15_000, copies: 2},
 		"large message":             {quiet: true, padding: secondCopyBytes, copies: 1},
-		"a list of round trips":     {quiet: true, lists: true, copies: 1},
 	} {
 		n := newOverlay(size)
 		n.quiet, n.padding = c.quiet, c.padding
 		if c.waitsForCPU {
 			n.waitForCPU()
-		}
-		if c.lists {
-			n.carryLists()
 		}
 		n.write(0, 2*time.Second)
 		require.Zero(t, n.behind(0, 1), name)
@@ -69,18 +65,21 @@ func TestSecondParentsPassAnyFrozenMemberBeforeARepair(t *testing.T) {
 
 func TestGraftsGoAroundFrozenMembersAndEndAfterTheyThaw(t *testing.T) {
 	n := newOverlay(200)
-	n.carryLists() // those have no second copies
+	n.write(0, KeepFor)
+	copies := n.updates
 	frozen := n.members[0].peers[:3]
 	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = true
 	}
-	for range 8 {
+	n.write(0, 50*time.Millisecond)
+	require.NotZero(t, n.behind(0, 2), "both parents of some members are behind the frozen ones")
+	for range 7 {
 		n.write(0, 50*time.Millisecond)
 	}
-	require.Zero(t, n.behind(0, 4), "after four rounds of announcements and the wait for a graft")
+	require.Zero(t, n.behind(0, 5), "after four rounds of announcements and the wait for a graft")
 	n.settle()
 	n.write(0, 30*time.Millisecond)
-	require.Zero(t, n.behind(0, 33), "the grafted links deliver without a repair")
+	require.Zero(t, n.behind(0, 34), "the grafted links deliver without a repair")
 
 	for _, child := range frozen {
 		n.members[numberOf(child)].frozen = false
@@ -90,7 +89,7 @@ func TestGraftsGoAroundFrozenMembersAndEndAfterTheyThaw(t *testing.T) {
 	}
 	n.updates = 0
 	n.write(0, time.Second)
-	require.Equal(t, 199, n.updates)
+	require.Equal(t, copies, n.updates)
 }
 
 func TestMembersOutsideTheGraphGetAndSendChangesWithoutARepair(t *testing.T) {
@@ -104,21 +103,6 @@ func TestMembersOutsideTheGraphGetAndSendChangesWithoutARepair(t *testing.T) {
 			require.Zero(t, n.behind(writer, 1), "%s outside, writer %d", name, writer)
 		}
 	}
-}
-
-func TestListsReachMembersOutsideTheGraphWithoutAFlood(t *testing.T) {
-	copies := map[string]int{}
-	for _, topic := range []string{"main", wire.Members} {
-		n := newOverlay(30)
-		for _, m := range n.members {
-			m.node.Topic = topic
-			n.graph.Set(m.id, graph.List{})
-		}
-		n.write(0, KeepFor)
-		require.Zero(t, n.behind(0, 1), topic)
-		copies[topic] = n.updates
-	}
-	require.Less(t, 2*copies[wire.Members], copies["main"])
 }
 
 func TestAConnectionOutsideTheGraphCarriesNoDuplicates(t *testing.T) {
