@@ -29,7 +29,7 @@ type merged struct {
 	hiding  map[ID]wire.Limits // see State.TombstoneSize
 
 	contests  uint64   // see State.Contests
-	contested []string // the keys of the latest contests, in a ring of maxContested
+	contested []string // the keys of the latest contests, oldest first
 
 	dropped droppedClocks
 

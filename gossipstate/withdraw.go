@@ -2,6 +2,7 @@ package gossipstate
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
@@ -61,29 +62,31 @@ func (s *State) Contested(owner ID) (all []Record) {
 // Contests counts the changes of adopted copies, and of entries under shared keys that several owners have written.
 func (s *State) Contests() uint64 { return s.merged.contests }
 
-// maxContested is how many contests a State remembers. Guess: ten seconds of a busy topic.
-const maxContested = 1024
+// A State remembers one contest for each keysPerContest shared entries, and at least minContests. A caller that has missed more
+// examines all entries instead, which then costs it only a few for each contest. Guesses.
+const (
+	keysPerContest = 8
+	minContests    = 1024
+)
 
 func (m *merged) noteContest(key string) {
-	if len(m.contested) < maxContested {
-		m.contested = append(m.contested, key)
-	} else {
-		m.contested[m.contests%maxContested] = key
-	}
+	m.contested = append(m.contested, strings.Clone(key)) // the key must not keep its entry in memory
 	m.contests++
+	if excess := len(m.contested) - max(minContests, m.leaves/keysPerContest); excess > 0 {
+		clear(m.contested[:excess])
+		m.contested = m.contested[excess:]
+	}
 }
 
 // ContestedSince returns, sorted, the keys of the changes that Contests has counted since it returned count. complete is false, and
-// there are no keys, if those were more than 1,024.
+// there are no keys, if those were more than 1,024 and more than an eighth of the shared entries.
 func (s *State) ContestedSince(count uint64) (keys []string, complete bool) {
 	m := &s.merged
-	if m.contests-count > maxContested {
+	missed := m.contests - count
+	if missed > uint64(len(m.contested)) {
 		return nil, false
 	}
-	for i := count; i < m.contests; i++ {
-		keys = append(keys, m.contested[i%maxContested])
-	}
-	slices.Sort(keys)
+	keys = slices.Sorted(slices.Values(m.contested[len(m.contested)-int(missed):]))
 	return slices.Compact(keys), true
 }
 

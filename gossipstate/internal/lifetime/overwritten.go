@@ -1,7 +1,9 @@
 package lifetime
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -18,20 +20,37 @@ import (
 //  3. A stores the successor, and all holders stay in contact for settleTime.
 //  4. A withdraws its value. It does not wait for the holders if it is short of memory or quota.
 //
-// While a holder is away, step 3 takes hours. A search therefore examines only the values that have changed, until a
-// summary of the others shows that one of them may be due.
+// Step 3 takes a minute, and hours while a holder is away. A search therefore examines only the values that have changed, and those
+// whose wait may be over. It examines all only if a shortage ends their wait, or if the changes were too many to be listed.
 
-// waiting summarizes the overwritten values that earlier searches found not yet due. Its times and deleters may also
-// come from values that have since been removed, which only causes an earlier full search.
+// cohortSize is the most keys in a cohort. One value that is due causes all of them to be examined. Guess.
+const cohortSize = 256
+
+// waiting summarizes the overwritten values that earlier searches found not yet due. Its cohorts and deleters may also
+// come from values that have since changed, which only causes an earlier examination.
 type waiting struct {
 	contests uint64              // State.Contests at the last search
 	access   *gossipstate.Access // the access list at the last search
 	size     int                 // of the values in memory, in bytes
 	retry    []string            // the keys to examine again even if they do not change
 
-	since    time.Time        // when the first value was overwritten; zero if no value becomes due by time
-	written  uint64           // the earliest wire.Entry.Written of their successors
+	cohorts  []cohort         // the values that become due by time
+	listed   int              // keys in cohorts; one that has changed may be in several
 	deleters map[wire.ID]bool // the owners of the successors that are tombstones
+}
+
+// cohort holds values that were overwritten at about the same time.
+type cohort struct {
+	keys    []string
+	since   time.Time // when the first was overwritten
+	written uint64    // the earliest wire.Entry.Written of their successors
+}
+
+// waiter is a value that becomes due by time.
+type waiter struct {
+	key       string
+	since     time.Time // when it was overwritten
+	successor gossipstate.Record
 }
 
 // withdrawals returns the withdrawals of the overwritten values whose successors are settled.
@@ -41,14 +60,15 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 		return nil
 	}
 	space := t.node.Space(t.name)
-	keys, suffice := t.changedBeaten(space)
+	keys, suffice := t.candidates(space)
 	if !suffice {
 		t.own.waiting = &waiting{access: t.access}
 		keys = t.recount(slices.Sorted(maps.Keys(t.own.beaten)), true)
 	}
 	w, stored := t.own.waiting, t.node.Stored()
-	w.contests, w.retry = t.state.Contests(), nil
+	w.contests, w.retry = t.state.Contests(), t.pinnedBeaten() // the pins may end before the next search
 	space.MemoryShort = space.MemoryShort || w.size > t.spare()
+	var waiters []waiter
 	for _, key := range keys {
 		switch b := t.own.beaten[key]; {
 		case !b.loaded && !b.since.Before(stored): // its successor is not on disk yet
@@ -57,40 +77,60 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 			mutations = append(mutations, keeper.End(t.state.GetOwned(t.cfg.Self, key), origin.Freed, t.marksEnd(key)))
 			w.retry = append(w.retry, key) // the commit may fail
 		case t.cfg.KeepsKeys || !t.state.Get(key).Live():
-			w.add(b.since, t.state.Get(key))
+			waiters = append(waiters, waiter{key, b.since, t.state.Get(key)})
 		}
 	}
-	if t.pins.active.len() > 0 {
-		t.own.waiting = nil // the state does not report the changes of pins
-	}
+	w.add(waiters)
 	return mutations
 }
 
-// changedBeaten returns, sorted, the keys of the overwritten values that have changed since the last search. suffice is
-// false if other values may be due too.
-func (t *topic) changedBeaten(space Space) (keys []string, suffice bool) {
+// candidates returns, sorted, the keys of the overwritten values that have changed since the last search, or whose wait may be over.
+// suffice is false if other values may be due too.
+func (t *topic) candidates(space Space) (keys []string, suffice bool) {
 	w := t.own.waiting
-	if w == nil || w.access != t.access || t.pins.active.len() > 0 {
+	if w == nil || w.access != t.access {
 		return nil, false
 	}
 	changed, complete := t.state.ContestedSince(w.contests)
-	keys = t.recount(slices.Compact(slices.Sorted(slices.Values(append(changed, w.retry...)))), false)
 	switch {
 	case !complete:
 		return nil, false
+	case w.listed > 2*len(t.own.beaten)+cohortSize: // most are outdated, and a full search drops those
+		return nil, false
+	}
+	keys = slices.Concat(changed, w.retry, t.pinnedBeaten(), w.takeDue(t.waitIsOver))
+	slices.Sort(keys)
+	keys = t.recount(slices.Compact(keys), false)
+	return keys, !t.shortageEndsWaits(space)
+}
+
+// pinnedBeaten returns the keys of the overwritten values that have a pin. The state does not report the changes of pins.
+func (t *topic) pinnedBeaten() (keys []string) {
+	for p := range t.pins.active.all() {
+		if _, tracked := t.own.beaten[p.Entry.Key]; tracked {
+			keys = append(keys, p.Entry.Key)
+		}
+	}
+	return keys
+}
+
+// shortageEndsWaits reports whether a lack of quota or memory may make values due that have not changed.
+func (t *topic) shortageEndsWaits(space Space) bool {
+	w := t.own.waiting
+	switch {
 	case t.nearlyFull(t.cfg.Self, space.Quota):
-		return nil, false
-	case w.since.IsZero():
-		return keys, true
-	case space.MemoryShort, w.size > t.spare(), t.waitIsOver(w.since, w.written):
-		return nil, false
+		return true
+	case len(w.cohorts) == 0:
+		return false
+	case space.MemoryShort, w.size > t.spare():
+		return true
 	}
 	for owner := range w.deleters {
 		if t.nearlyFull(owner, space.Quota) {
-			return nil, false
+			return true
 		}
 	}
-	return keys, true
+	return false
 }
 
 // recount returns those of keys under which this node still has an overwritten value. It forgets the others, and
@@ -113,14 +153,35 @@ func (t *topic) recount(keys []string, fresh bool) []string {
 	})
 }
 
-func (w *waiting) add(since time.Time, successor gossipstate.Record) {
-	if w.since.IsZero() {
-		w.since, w.written = since, successor.Entry.Written
+// add puts waiters into new cohorts, and reorders the slice.
+func (w *waiting) add(waiters []waiter) {
+	slices.SortFunc(waiters, func(a, b waiter) int {
+		return cmp.Or(a.since.Compare(b.since), cmp.Compare(a.successor.Entry.Written, b.successor.Entry.Written))
+	})
+	for group := range slices.Chunk(waiters, cohortSize) {
+		c := cohort{since: group[0].since, written: math.MaxUint64}
+		for _, v := range group {
+			c.keys, c.written = append(c.keys, v.key), min(c.written, v.successor.Entry.Written)
+			if !v.successor.Live() {
+				put(&w.deleters, v.successor.Owner, true)
+			}
+		}
+		w.cohorts = append(w.cohorts, c)
 	}
-	w.since, w.written = earlier(w.since, since), min(w.written, successor.Entry.Written)
-	if !successor.Live() {
-		put(&w.deleters, successor.Owner, true)
-	}
+	w.listed += len(waiters)
+}
+
+// takeDue removes the cohorts for which isOver is true, and returns their keys.
+func (w *waiting) takeDue(isOver func(since time.Time, written uint64) bool) (keys []string) {
+	w.cohorts = slices.DeleteFunc(w.cohorts, func(c cohort) bool {
+		due := isOver(c.since, c.written)
+		if due {
+			keys = append(keys, c.keys...)
+		}
+		return due
+	})
+	w.listed -= len(keys)
+	return keys
 }
 
 // mayWithdraw reports whether the wait for a stored successor is over. Ending it early loses nothing on nodes of this

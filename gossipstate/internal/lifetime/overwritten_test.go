@@ -39,3 +39,33 @@ func TestOverwrittenValuesAreSearchedOnlyWhenOneIsDue(t *testing.T) {
 	require.False(t, isLive("late"))
 	require.Empty(t, main.own.beaten)
 }
+
+func TestValuesThatBecomeDueCauseNoSearchOfAllOthers(t *testing.T) {
+	const batch, batches = 200, 10
+	a, other := newAuthority(t), newSigner(1)
+	a.edit(a.access.Grant(other.id, gossipstate.RoleMember))
+	main := a.topics["main"]
+	change := func(by signer, number int, deletes bool) {
+		var mutations []gossipstate.Mutation
+		for i := range batch {
+			mutations = append(mutations, gossipstate.Mutation{Key: fmt.Sprint(number, "/", i), Delete: deletes})
+		}
+		a.write(by, "main", 0, mutations...)
+	}
+	for number := range batches {
+		change(a.signer, number, false)
+	}
+	change(other, 0, true)
+	a.run(10)
+	summary := main.own.waiting
+	require.NotNil(t, summary)
+
+	for number := 1; number < batches-1; number++ {
+		change(other, number, true)
+		a.run(10)
+		require.True(t, summary == main.own.waiting, "all values were searched after batch %d", number)
+	}
+	require.False(t, main.state.GetOwned(a.id, "0/0").Live(), "the first values have become due meanwhile")
+	a.run(80)
+	require.Empty(t, main.own.beaten)
+}
