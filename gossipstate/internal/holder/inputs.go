@@ -50,6 +50,7 @@ type Inputs interface {
 
 	// Sending those writes.
 	HoldsRumors(tt *Topic, now time.Time) bool
+	NoteSlowSubscribers(needBatches bool, now time.Time)
 	NextMessage(tt *Topic, now time.Time) Outgoing
 	Push(tt *Topic, signed *wire.PushMessage, u *wire.Update, now time.Time)
 

@@ -16,10 +16,19 @@ import (
 // advertisement is sent to all members. Guess.
 const fullLinkFor = time.Minute
 
-// steadyOffer holds the reason for this node not to advertise limits.Steady.
+// steadyOffer holds the reasons for this node not to advertise limits.Steady.
 type steadyOffer struct {
-	crowding  policy.Crowding
-	withdrawn bool
+	crowding    policy.Crowding
+	subscribers bool // one of them needs batches
+	withdrawn   bool
+}
+
+// NoteSlowSubscribers records whether a subscriber of this node can keep up only if steady writers batch their changes.
+func (h *Holder) NoteSlowSubscribers(needBatches bool, now time.Time) {
+	if h.steadyOffer.subscribers != needBatches {
+		h.steadyOffer.subscribers = needBatches
+		h.offerSteadyRate(now)
+	}
 }
 
 // offerSteadyRate withdraws limits.Steady while a peer of this node cannot take that rate, and advertises it again afterwards.
@@ -28,7 +37,7 @@ func (h *Holder) offerSteadyRate(now time.Time) {
 	if slices.ContainsFunc(h.UserTopics(), func(tt *Topic) bool { return h.steadyRateFillsLink(tt, now) }) {
 		o.crowding.Note(fullLinkFor, now)
 	}
-	o.withdrawn = o.crowding.Lasts(now)
+	o.withdrawn = o.subscribers || o.crowding.Lasts(now)
 	if h.Me.Writable() && h.advertisesSteadyRate(h.Self) == o.withdrawn {
 		_ = h.Announce(limits.Key, string(h.ownLimits()), now) // the next call tries again
 	}

@@ -29,16 +29,18 @@ const (
 type delivery struct {
 	message *pubsubpb.Message
 	to      []peer.ID
+	thinned bool // the peers are on slow links
 }
 
 func (d *delivery) author() peer.ID { return peer.ID(d.message.From) }
 
 // laneID names the deliveries that leave in the order of their arrival.
 type laneID struct {
-	topic string
+	topic   string
+	thinned bool
 }
 
-func (d *delivery) lane() laneID { return laneID{d.message.GetTopic()} }
+func (d *delivery) lane() laneID { return laneID{d.message.GetTopic(), d.thinned} }
 
 type lane struct {
 	id      laneID

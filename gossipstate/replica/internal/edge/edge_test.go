@@ -50,7 +50,7 @@ func sendToCrowd(t *testing.T, size, owners int) (rpcs int, delays []time.Durati
 	ps, err := pubsub.NewGossipSub(ctx, server)
 	require.NoError(t, err)
 	require.NoError(t, subscriber.Connect(ctx, peer.AddrInfo{ID: server.ID(), Addrs: server.Addrs()}))
-	sender := NewSender(ps)
+	sender := NewSender(ps, server.Network())
 	go sender.Run(ctx)
 	time.Sleep(time.Second)
 

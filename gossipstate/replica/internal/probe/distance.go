@@ -76,23 +76,31 @@ func (pr *Prober) connectFirst(ctx context.Context, p peer.AddrInfo) (first tran
 	return first
 }
 
-// shortestNegotiation times the choice of a stream's protocol. That takes one round trip on any transport, even if it is refused.
+// shortestNegotiation returns the least of several results of Negotiation.
 func shortestNegotiation(ctx context.Context, open func() (network.MuxedStream, error)) (time.Duration, error) {
 	shortest := time.Duration(math.MaxInt64)
 	for range samples {
-		s, err := open()
+		took, err := Negotiation(ctx, open)
 		if err != nil {
 			return 0, err
 		}
-		stop := context.AfterFunc(ctx, func() { _ = s.Reset() })
-		began := time.Now()
-		err = multistream.SelectProtoOrFail[protocol.ID](ping.ID, s)
-		shortest = min(shortest, time.Since(began))
-		stop()
-		_ = s.Reset()
-		if err != nil && !errors.Is(err, multistream.ErrNotSupported[protocol.ID]{}) {
-			return 0, err
-		}
+		shortest = min(shortest, took)
 	}
 	return shortest, nil
+}
+
+// Negotiation times the choice of a new stream's protocol. That takes one round trip on any transport, even if it is refused.
+func Negotiation(ctx context.Context, open func() (network.MuxedStream, error)) (time.Duration, error) {
+	s, err := open()
+	if err != nil {
+		return 0, err
+	}
+	defer s.Reset()
+	defer context.AfterFunc(ctx, func() { _ = s.Reset() })()
+	began := time.Now()
+	err = multistream.SelectProtoOrFail[protocol.ID](ping.ID, s)
+	if err != nil && !errors.Is(err, multistream.ErrNotSupported[protocol.ID]{}) {
+		return 0, err
+	}
+	return time.Since(began), nil
 }
