@@ -45,3 +45,16 @@ func TestWriterOfLargerValuesBatchesForASlowSubscriber(t *testing.T) {
 		require.Less(t, fast.p99, batchedDelay+transmission, "that is the most that a subscriber can cost the others")
 	})
 }
+
+func TestPlainSubscriberGetsEachOfManyLargeValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSteadyFeed(t, byReplica, steadyLoad{perSecond: 50, bytes: 30_000, topics: 1})
+		f.addReceiver(plain, 0)
+		f.addReceiver(follower, 0)
+		f.write(time.Second)
+		for _, r := range f.receivers {
+			require.Zero(t, r.lost)
+			require.Less(t, r.p99, batchedDelay)
+		}
+	})
+}

@@ -30,7 +30,7 @@ func (r *Replica) holderConfig() holder.Config {
 	c := &r.cfg
 	cfg := holder.Config{
 		Self: r.self, Network: c.Network, Topics: c.Topics, Store: r.store,
-		Follower: r.follows, ReadsOnly: r.readsOnly(), Linked: r.gate.Linked(),
+		Follower: r.follows, ReadsOnly: r.readsOnly(), Linked: r.gate.Linked(), Gated: !c.Open || r.gate.Private(),
 		Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Open: c.Open && !r.follows && !r.trusted(),
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,

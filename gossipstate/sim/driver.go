@@ -37,7 +37,8 @@ func (p *process) holderConfig() holder.Config {
 	private := c.Liveness.Trusting || p.s.authority != nil
 	cfg := holder.Config{
 		Self: n.id, Network: networkName, Store: diskStore{p}, Tracer: driver{p},
-		Follower: n.follows, MayRead: n.readsFeed, Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
+		Follower: n.follows, MayRead: n.readsFeed, Gated: private,
+		Trusted: private && !n.follows, KeepsKeys: private, Quota: p.s.quota,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync,
 		Keep: c.Keep, KeepAfter: c.KeepAfter, TombstoneTTL: c.TombstoneTTL,
 		Neighbours: policy.NeighboursWanted, MaxMemory: p.s.maxMemory, Liveness: c.Liveness,

@@ -62,28 +62,49 @@ func (v *View) ownLimits() []byte {
 	return limits.Encode(v.cfg.KeepsKeys, !v.steadyOffer.withdrawn, v.cfg.Open, v.cfg.MaxMemory)
 }
 
-// steadyHolders caches whether all running holders of a topic advertise limits.Steady.
+// steadyHolders caches what the running holders of a topic advertise.
 type steadyHolders struct {
-	// The state of the members topic for which all holds. A member without keys causes no event, so both are needed.
+	// The state of the members topic for which the rest holds. A member without keys causes no event, so both are needed.
 	seq     uint64
 	members int
 
-	all bool
+	steady  bool // all have limits.Steady
+	current bool // all have limits.Current, and so know policy.Admission.AnySize
 }
 
-func (h *Holder) acceptsSteadyRate(tt *Topic) bool {
+func (h *Holder) acceptsSteadyRate(tt *Topic) bool { return h.steadyHolders(tt).steady }
+
+func (h *Holder) steadyHolders(tt *Topic) steadyHolders {
 	s, members := &tt.outbox.steady, h.Members().items.Len()
 	if s.seq == h.membership && s.members == members {
-		return s.all
+		return *s
 	}
-	*s = steadyHolders{seq: h.membership, members: members, all: true}
+	*s = steadyHolders{seq: h.membership, members: members, steady: true, current: true}
 	for _, item := range h.Members().State.Items() {
-		if !h.GoneFrom(item.Owner, tt.Name) && !h.advertisesSteadyRate(item.Owner) {
-			s.all = false
+		if h.GoneFrom(item.Owner, tt.Name) {
+			continue
+		}
+		advertised := h.Described(item.Owner, limits.Key)
+		s.steady = s.steady && limits.HasFeature(advertised, limits.Steady)
+		s.current = s.current && limits.HasFeature(advertised, limits.Current)
+		if !s.steady { // current then does not matter
 			break
 		}
 	}
-	return s.all
+	return *s
+}
+
+// windowAfter returns the batching window after this node's message with the update u. small is that after a small one.
+func (h *Holder) windowAfter(tt *Topic, u *wire.Update, small time.Duration) time.Duration {
+	switch {
+	case small >= policy.PublishEvery: // some link or receiver has no room
+		return small
+	case !h.Admission.AnySize, !h.steadyHolders(tt).current:
+		return max(small, time.Duration(policy.Cost(tt.Name, u, false))*policy.SteadyEvery)
+	case len(tt.outbox.full) > 0: // waiting would add nothing to a full message
+		return policy.SteadyEvery
+	}
+	return max(small, time.Duration(policy.Cost(tt.Name, u, true))*policy.SteadyEvery)
 }
 
 // window returns the batching window of this node's small messages on tt.

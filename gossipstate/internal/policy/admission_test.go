@@ -103,3 +103,19 @@ func TestTrustedNetworkAdmitsTenThousandOwnersAtOnce(t *testing.T) {
 		require.Equal(t, want, admitted)
 	}
 }
+
+func TestLargeMessagesCountLikeSmallOnesOnlyUntilTheNetworkIsOpen(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	a := admissionStartedAt(now)
+	burst := func(u *wire.Update) (accepted int) {
+		for a.AllowRumor("main", u, now) {
+			accepted++
+		}
+		return accepted
+	}
+	a.AnySize = true
+	require.Equal(t, RumorBurst*fullCost, burst(messageOf(1, 50_000)))
+	require.Equal(t, RumorBurst, burst(&wire.Update{Digest: wire.Digest{Version: 7}, Previous: 7}), "announcements")
+	a.Distrust()
+	require.Equal(t, RumorBurst, burst(messageOf(2, 50_000)))
+}

@@ -36,11 +36,14 @@ const (
 	LargeRumor = 16 << 10
 )
 
-// Cost returns how many times the message with the update u counts towards SteadyRate.
-func Cost(topic string, u *wire.Update) int {
+// Cost returns how many times the message with the update u counts towards SteadyRate. anySize is Admission.AnySize of its receivers.
+func Cost(topic string, u *wire.Update, anySize bool) int {
 	isAnnouncement := u.Previous == u.Digest.Version // its receivers pull
 	if topic == wire.Members || isAnnouncement {
 		return fullCost
+	}
+	if anySize {
+		return 1
 	}
 	return min(1+u.EntryBytes()/SteadyBytes, fullCost)
 }

@@ -57,7 +57,7 @@ func TestAnyMixOfWindowsStaysWithinTheReceiversLimit(t *testing.T) {
 	for range 100_000 {
 		u := messageOf(1, []int{10, 10, 5000, 50_000}[rng.IntN(4)])
 		require.True(t, receiver.AllowPush("main", u, true, now))
-		now = now.Add(w.Wait(1, 0, time.Duration(Cost("main", u))*SteadyEvery, true, now))
+		now = now.Add(w.Wait(1, 0, time.Duration(Cost("main", u, false))*SteadyEvery, true, now))
 		if rng.IntN(100) == 0 {
 			now = now.Add(time.Duration(rng.IntN(1000)) * time.Millisecond)
 		}
