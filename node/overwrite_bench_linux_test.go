@@ -18,7 +18,7 @@ var foreignKeys = flag.Int("foreign-keys", 0, "number of keys in TestCostOfRepla
 // TestCostOfReplacingForeignKeys is a benchmark. One node deletes or overwrites all keys of another, 1,000 a second in virtual time.
 // It prints the CPU time of both for each key until the other has withdrawn its values, less that of an equal time at rest.
 //
-//	go test ./node -run CostOfReplacingForeignKeys -foreign-keys 100000
+//	go -C node test -run CostOfReplacingForeignKeys -foreign-keys 100000
 func TestCostOfReplacingForeignKeys(t *testing.T) {
 	if *foreignKeys == 0 {
 		t.Skip("this is a benchmark: set -foreign-keys")

@@ -24,8 +24,8 @@ var steadyColumns = []struct{ name, server, receiver string }{
 // A cell has the median and the p99 of the delay in ms, and the number of lost changes. It is marked with ! if it loses more changes
 // than gossipsub, or if gossipsub loses none and its median is above both 60 ms and 1.5 times that of gossipsub. -run selects cells:
 //
-//	go test ./node -run SteadyFeedBesideGossipsub -steady 3s -timeout 1h
-//	go test ./node -run SteadyFeedBesideGossipsub/rate=100,bytes=16,/'gossipsub|plain' -steady 3s
+//	go -C node test -run SteadyFeedBesideGossipsub -steady 3s -timeout 1h
+//	go -C node test -run 'SteadyFeedBesideGossipsub/rate=100,bytes=16,/(gossipsub|plain)' -steady 3s
 func TestSteadyFeedBesideGossipsub(t *testing.T) {
 	if *steadySpan == 0 {
 		t.Skip("this is a benchmark: set -steady")
