@@ -9,6 +9,7 @@ import (
 	"net"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,7 +19,9 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
 
@@ -73,6 +76,7 @@ type nodeSetup struct {
 	follows  bool
 
 	noPubsubHost bool
+	noNews       bool
 }
 
 func withKey(key crypto.PrivKey) nodeOption { return func(s *nodeSetup) { s.key = key } }
@@ -99,6 +103,18 @@ func onHostOf(n *node) nodeOption { return func(s *nodeSetup) { s.on = n } }
 func withoutRumors() nodeOption {
 	return func(s *nodeSetup) {
 		s.options = append(s.options, pubsub.WithPeerFilter(func(peer.ID, string) bool { return false }))
+		s.noNews = true
+	}
+}
+
+// withoutNews makes the node serve only the push stream of release 0.9, so that it gets the changes on members through gossipsub.
+func withoutNews() nodeOption { return func(s *nodeSetup) { s.noNews = true } }
+
+type hostWithoutNews struct{ host.Host }
+
+func (h hostWithoutNews) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
+	if !strings.HasSuffix(string(id), "/push/5.0.0") {
+		h.Host.SetStreamHandler(id, handler)
 	}
 }
 
@@ -176,6 +192,9 @@ func (c *cluster) start(options ...nodeOption) *node {
 			n.key = newKey(c.t)
 		}
 		n.host, n.lose = c.newHost(n.key, setup.host...)
+		if setup.noNews {
+			n.host = hostWithoutNews{n.host}
+		}
 		n.host = setup.cfg.Gate.Guard(n.host)
 		var err error
 		forPubsub := n.host

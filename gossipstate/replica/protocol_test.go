@@ -25,6 +25,7 @@ func TestProtocolDocumentNamesMatchTheCode(t *testing.T) {
 	shows("`" + string(r.syncProtocol()) + "`")
 	shows("`" + string(r.pollProtocol()) + "`")
 	shows("`" + string(r.pushProtocol()) + "`")
+	shows("`" + string(r.newsProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
 	for _, key := range []string{holder.KeyName, holder.KeyAgent, holder.KeyTags, holder.KeyAddrs, holder.KeyIP, holder.KeyCoord} {

@@ -91,7 +91,7 @@ func TestAReplayedCaptureChangesNothing(t *testing.T) {
 		const nodes, speed = 20, 10
 		c, tap := newCluster(t), &wiretap{seen: map[string]bool{}}
 		for i := range nodes {
-			if n := c.start(forgetfulPubsub(), tap.option); i > 0 {
+			if n := c.start(forgetfulPubsub(), withoutNews(), tap.option); i > 0 {
 				c.connect(n, c.nodes[i-1])
 				c.connect(n, c.nodes[i/2])
 			}

@@ -67,6 +67,19 @@ func (n *node) opensNoSyncs(t *testing.T) {
 	})
 }
 
+// endSyncs waits for the running syncs of the nodes, and keeps them from starting others.
+func endSyncs(t *testing.T, nodes ...*node) {
+	for _, n := range nodes {
+		n.opensNoSyncs(t)
+	}
+	for _, n := range nodes {
+		within(t, 5*time.Second, "its syncs have ended", func() (idle bool) {
+			n.inLoop(t, func(tb *loop) { idle = !slices.ContainsFunc(tb.view.Peers, (*policy.Peer).InSession) })
+			return idle
+		})
+	}
+}
+
 func (n *node) syncBytes() int {
 	return int(n.count(CountSyncBytes, "in") + n.count(CountSyncBytes, "out"))
 }
@@ -82,6 +95,7 @@ func TestASyncOfEqualReplicasTakesOneTripAndAFewBytes(t *testing.T) {
 			author.plant(t, a, b)
 		}
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
+		endSyncs(t, a, b)
 		before, start := a.syncBytes(), time.Now()
 		s := a.syncNow(t, b)
 		require.Zero(t, s.Repaired+s.Sent)
@@ -102,6 +116,7 @@ func TestASyncCostsTheDifference(t *testing.T) {
 			authors[i].plant(t, a, b)
 		}
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
+		endSyncs(t, a, b)
 		for i, author := range authors[:10] {
 			author.set(t, "~/k", "w")
 			author.plant(t, []*node{a, b}[i%2])

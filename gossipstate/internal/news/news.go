@@ -26,13 +26,15 @@ import (
 const (
 	roundGap    = 150 * time.Millisecond // between two rounds of announcements to a neighbour, on a node that has CPU time
 	maxRoundGap = time.Second
-	listDelay   = time.Second           // how long a leisurely change waits for company
-	othersDelay = 3 * time.Second       // of announcements to the peers that are not neighbours, and so have sources of their own
-	answerWait  = time.Second           // after which a request is sent to the other peers that have announced the change
-	lagFactor   = 4                     // both waits grow by this many times the node's scheduling lag
-	writeRetry  = 20 * time.Millisecond // for a stream that takes no frame
+	listDelay   = 300 * time.Millisecond // how long a leisurely change waits for company
+	othersDelay = 3 * time.Second        // of announcements to the peers that are not neighbours, and so have sources of their own
+	answerWait  = time.Second            // after which a request is sent to the other peers that have announced the change
+	lagFactor   = 4                      // both waits grow by this many times the node's scheduling lag
+	writeRetry  = 20 * time.Millisecond  // for a stream that takes no frame
 
-	flowsFor = 2 * time.Second // after a change, for which the copies of two nodes are expected to differ
+	// While flowChanges changes come within flowsFor, the copies of two nodes are expected to differ.
+	flowChanges = 8
+	flowsFor    = 2 * time.Second
 )
 
 // Urgency is how soon the neighbours must get a change.
@@ -66,8 +68,8 @@ type Spreader struct {
 	links    map[wire.ID]*link
 	awaited  map[wire.ShortID]time.Time // the owners that were requested, and until when the answer may take
 	messages messages
-	changed  time.Time
-	next     time.Time // when Frames has work; zero if it has none
+	changed  [flowChanges]time.Time // the latest changes, newest first
+	next     time.Time              // when Frames has work; zero if it has none
 }
 
 // New returns a Spreader without peers.
@@ -97,7 +99,8 @@ type Change struct {
 // Changed schedules the announcing or sending of a change.
 func (s *Spreader) Changed(c Change, now time.Time) {
 	s.Know(c.Owner)
-	s.changed = now
+	copy(s.changed[1:], s.changed[:])
+	s.changed[0] = now
 	owner, version := c.Owner.Short(), s.held(c.Owner.Short())
 	schedule := func(peer wire.ID, urgent bool, due time.Time) {
 		l := s.link(peer)
@@ -252,8 +255,8 @@ func (s *Spreader) Frames(now time.Time) (frames []tree.Frame) {
 	return frames
 }
 
-// Flows reports whether changes are on their way, so that the fingerprints of two nodes are expected to differ.
-func (s *Spreader) Flows(now time.Time) bool { return now.Sub(s.changed) < flowsFor }
+// Flows reports whether many changes are on their way, so that the fingerprints of two nodes are expected to differ.
+func (s *Spreader) Flows(now time.Time) bool { return now.Sub(s.changed[flowChanges-1]) < flowsFor }
 
 // Lost forgets a peer whose stream has ended.
 func (s *Spreader) Lost(peer wire.ID) { delete(s.links, peer) }
