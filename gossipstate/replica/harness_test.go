@@ -9,6 +9,7 @@ import (
 	"net"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/marcopolo/simnet"
 	"github.com/stretchr/testify/require"
@@ -113,10 +115,22 @@ func withoutNews() nodeOption { return func(s *nodeSetup) { s.noNews = true } }
 type hostWithoutNews struct{ host.Host }
 
 func (h hostWithoutNews) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
-	if !strings.HasSuffix(string(id), "/push/5.0.0") {
+	if !isNewsProtocol(id) {
 		h.Host.SetStreamHandler(id, handler)
 	}
 }
+
+func (h hostWithoutNews) Peerstore() peerstore.Peerstore {
+	return peerstoreWithoutNews{h.Host.Peerstore()}
+}
+
+type peerstoreWithoutNews struct{ peerstore.Peerstore }
+
+func (ps peerstoreWithoutNews) FirstSupportedProtocol(p peer.ID, ids ...protocol.ID) (protocol.ID, error) {
+	return ps.Peerstore.FirstSupportedProtocol(p, slices.DeleteFunc(slices.Clone(ids), isNewsProtocol)...)
+}
+
+func isNewsProtocol(id protocol.ID) bool { return strings.HasSuffix(string(id), "/push/5.0.0") }
 
 // forgetfulPubsub shortens pubsub's cache of seen messages from two minutes to a few seconds.
 func forgetfulPubsub() nodeOption {
