@@ -120,7 +120,8 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 // further ones. Of many nodes that start together, only a few therefore advertise early, as do all that lack neighbours.
 func (d *Discovery) advertisesEarly() bool {
 	const few = 4 // guess
-	return d.shortage() != noShortage || rand.Int64N(d.count.candidates.Load()+1) < few
+	known := d.count.candidates.Load()
+	return d.shortage() != noShortage || known < sampleSize || rand.Int64N(known+1) < few
 }
 
 // lookupLoop looks up other nodes until ctx is done: repeatedly while there have been too few neighbours for longer

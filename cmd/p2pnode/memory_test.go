@@ -19,7 +19,7 @@ func TestGCTargetLeavesHeadroomOnlyForSmallHeaps(t *testing.T) {
 }
 
 func TestAStartingProcessGetsHeadroomOnlyIfItIsBusy(t *testing.T) {
-	for frames, percent := range map[uint64]int{busyPushes - 1: growth, busyPushes: 300} {
+	for frames, percent := range map[uint64]int{busyPushes - 1: startGrowth, busyPushes: 300} {
 		synctest.Test(t, func(t *testing.T) {
 			var c collector
 			sent := replica.Count{Name: replica.CountPush, Label: "sent"}
