@@ -57,9 +57,10 @@ type candidate struct {
 	repairing   bool // the current dial is for partition repair
 	replacement bool // the current dial replaces a connection left by a lookup: see droppable
 
-	asked  bool      // already asked in this pass over the neighbours
-	served time.Time // rate limiter state for its requests: see serve
-	shed   bool      // its connection was closed because this host was full
+	asked      bool      // already asked in this pass over the neighbours
+	served     time.Time // rate limiter state for its requests: see serve
+	informedAt time.Time // when it last got a complete answer
+	shed       bool      // its connection was closed because this host was full
 }
 
 // addrs returns the addresses at which c can be dialled.
@@ -205,6 +206,13 @@ func (t *candidates) retrySoon(now time.Time) {
 
 // pushed records that the connected peer c opened an exchange.
 func (t *candidates) pushed(c *candidate) { t.view.push(c.seat()) }
+
+// informed records that id has got the answer to its exchange.
+func (t *candidates) informed(id peer.ID, now time.Time) {
+	if c := t.byPeer[id]; c != nil {
+		c.informedAt = now
+	}
+}
 
 // pulled records that a peer asked by this node offered cs.
 func (t *candidates) pulled(cs []*candidate, now time.Time) {

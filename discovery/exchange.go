@@ -30,7 +30,7 @@ const (
 	// can thus hold only a few of the maxServing slots, however slowly it sends.
 	serveEvery = 5 * time.Second
 	serveBurst = 4
-	maxServing = 16
+	maxServing = 64
 )
 
 // exchanged is the result of an outbound exchange.
@@ -180,6 +180,7 @@ func (c *connector) serve(ctx context.Context, s network.Stream, admitted bool) 
 	case err == nil:
 		c.count.served.Add(1)
 		s.Close()
+		c.do(ctx, func() { c.table.informed(s.Conn().RemotePeer(), time.Now()) })
 	case errors.Is(err, errRefused):
 		c.count.serveRefused.Add(1)
 		s.ResetWithError(network.StreamRateLimited)

@@ -66,7 +66,8 @@ func (t *candidates) dispensable(n int, now time.Time, links links, needed func(
 		if c.shed {
 			stay /= stayAgain
 		}
-		return !c.ours || c.served.IsZero() || now.Sub(c.Since) < stay || links(c.id) != inbound || needed(c.id)
+		awaitsAnswer := c.informedAt.Before(c.Since) && now.Sub(c.Since) < 2*exchangeTimeout // it would only return
+		return awaitsAnswer || !c.ours || c.served.IsZero() || now.Sub(c.Since) < stay || links(c.id) != inbound || needed(c.id)
 	})
 	slices.SortStableFunc(open, func(a, b *candidate) int {
 		return cmp.Or(number(b.shed)-number(a.shed), a.Since.Compare(b.Since))

@@ -53,7 +53,7 @@ func (h *Holder) RemoveLink(l *Link) {
 // PolicyView returns the input of the decisions in package policy.
 func (v *View) PolicyView(now time.Time) policy.View {
 	p := v.policyView
-	p.Now, p.Peers = now, v.Peers
+	p.Now, p.Peers, p.Starvation = now, v.Peers, v.Meter.Starvation(now)
 	p.CatchingUp, p.Downloading = v.catchesUpElsewhere(nil), len(v.downloadsBefore(nil)) > 0
 	return p
 }

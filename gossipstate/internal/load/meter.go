@@ -116,6 +116,15 @@ func (m *Meter) Lag(now time.Time) time.Duration {
 	return 0
 }
 
+// Starvation returns the Lag of a node that cannot keep up, and otherwise 0. Such a node spaces the work that can wait in proportion to
+// it. Each wake-up costs more on a starved machine, so retrying at the usual rate would keep it starved.
+func (m *Meter) Starvation(now time.Time) time.Duration {
+	if lag := m.Lag(now); lag >= SaturatedLag {
+		return lag
+	}
+	return 0
+}
+
 // Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. One wait of Starved gives 2 s, which are gone
 // after 4 s. Lasting waits of that length give 8 s, and Grace returns to 0 within 70 s after they end.
 func (m *Meter) Grace() time.Duration {

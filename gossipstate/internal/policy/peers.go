@@ -141,6 +141,8 @@ type View struct {
 	Arriving func(Key) bool
 	// CatchingUp is set while a series of slow transfers is bringing all that the node lacks, and Downloading during each.
 	CatchingUp, Downloading bool
+	// Starvation is load.Meter.Starvation.
+	Starvation time.Duration
 }
 
 func (v View) isLiving(p *Peer) bool { return v.Dead == nil || !v.Dead(p.Owner) }

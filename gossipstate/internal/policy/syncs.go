@@ -28,6 +28,10 @@ const (
 	SyncBackoffMin = 700 * time.Millisecond
 	// SyncAlone is how long a running sync delays syncs with other peers, which would fetch the same data.
 	SyncAlone = time.Second
+	// starvedSyncGap times View.Starvation is added to SyncAlone, because syncs then take longer (guess).
+	starvedSyncGap = 32
+	// maxStarvedJoins is how many sessions a starved node serves before it refuses joining nodes, which have other peers (guess).
+	maxStarvedJoins = 2
 	// YieldSync is how long the larger owner waits for the smaller one to start the first sync of a connection.
 	YieldSync = 1500 * time.Millisecond
 	// YieldTruncated is how long the larger owner waits after a truncated session, so that only one side resumes it.
@@ -111,7 +115,7 @@ func (s *Syncs) Due(v View) *Peer {
 		return nil
 	}
 	running := s.started > 0 || !s.succeeded && s.served > 0
-	if running && v.Now.Before(s.lastStart.Add(SyncAlone)) {
+	if running && v.Now.Before(s.lastStart.Add(min(SyncAlone+starvedSyncGap*v.Starvation, SyncTimeout))) {
 		return nil
 	}
 	var due []*Peer
@@ -204,6 +208,9 @@ func (s *Syncs) Done(v View, p *Peer, r SessionResult) (resume bool) {
 // Serve reports whether p may open another session now, which is a poll stream if poll is set. If so, the caller must report its end to ServeDone.
 func (s *Syncs) Serve(v View, p *Peer, poll bool) bool {
 	if s.served >= v.share(p.Owner, MaxSyncsServed) || p.Serving+p.pollStreams >= MaxServedPeer || !p.syncLimit.AllowN(v.Now, 1) {
+		return false
+	}
+	if v.Starvation > 0 && s.served >= maxStarvedJoins && p.TakesBeats && v.Lived(p.Owner) == 0 {
 		return false
 	}
 	s.served++

@@ -13,6 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/gossipstate/wait"
 )
 
 // topicsKey is the key on the topic members that lists an owner's topics.
@@ -124,6 +125,9 @@ func (r *reader) topicsChanged(c *changes, id peer.ID) {
 	}
 }
 
+// A new member makes the catalog index all members again, so the next joins wait in proportion to their number. Guesses.
+const restPerMember, maxRest = time.Millisecond, 500 * time.Millisecond
+
 func (r *reader) build(ctx context.Context) (err error) {
 	if r.keys, err = r.s.topic.Track(ctx, service.Prefix); err != nil {
 		return err
@@ -143,8 +147,12 @@ func (r *reader) build(ctx context.Context) (err error) {
 		case <-r.keys.Changed():
 			r.note(func(*changes) {})
 		case <-r.wake:
+			known := len(r.owners)
 			if err := r.applyPending(ctx); err != nil {
 				return err
+			}
+			if hasGrown := len(r.owners) > known; hasGrown {
+				wait.Sleep(ctx, min(time.Duration(known)*restPerMember, maxRest))
 			}
 		}
 	}
