@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -130,14 +131,14 @@ func (l *listener) heard(owner peer.ID) (n int, faults []string) {
 	return n, l.faults
 }
 
-// tappedHost lets a listener observe the frames on sync streams.
+// tappedHost lets a listener observe the frames on sync and push streams.
 type tappedHost struct {
 	host.Host
 	l *listener
 }
 
 func (h tappedHost) SetStreamHandler(p protocol.ID, handle network.StreamHandler) {
-	if p == replica.SyncProtocol(h.l.network) {
+	if p == replica.SyncProtocol(h.l.network) || isPushProtocol(p) {
 		next := handle
 		handle = func(s network.Stream) { next(&tappedStream{Stream: s, l: h.l}) }
 	}
@@ -169,10 +170,26 @@ func (s *tappedStream) Read(p []byte) (int, error) {
 		}
 		s.buf.Next(head)
 		// Decode a copy, because the result aliases its input.
-		f, bad := wire.UnmarshalSyncFrame(bytes.Clone(s.buf.Next(int(size))))
-		if bad == nil && f.Update != nil {
+		frame := bytes.Clone(s.buf.Next(int(size)))
+		if isPushProtocol(s.Protocol()) {
+			s.l.hearPush(frame)
+		} else if f, bad := wire.UnmarshalSyncFrame(frame); bad == nil && f.Update != nil {
 			s.l.hear(f.Update.Topic, &f.Update.Update)
 		}
+	}
+}
+
+func isPushProtocol(id protocol.ID) bool { return strings.Contains(string(id), "/push/") }
+
+func (l *listener) hearPush(frame []byte) {
+	f, _ := wire.UnmarshalPushFrame(frame) // the replica reports a malformed one
+	for _, m := range f.Messages {
+		if u, err := wire.UnmarshalUpdate(m.Data); err == nil {
+			f.Updates = append(f.Updates, u)
+		}
+	}
+	for _, u := range f.Updates {
+		l.hear(f.Topic, &u)
 	}
 }
 
