@@ -29,13 +29,14 @@ type tracker struct {
 }
 
 // withDeadline returns a context that ends after Options.Deadline. Without one, it ends when the tracker has recorded no progress for
-// defaultDeadline.
+// defaultDeadline, or for half as long as all progress has taken: on a machine that is that slow, each step is too.
 func (o Options) withDeadline(ctx context.Context, nodes int) (context.Context, *tracker, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	began := time.Now()
 	deadline := time.AfterFunc(cmp.Or(o.Deadline, defaultDeadline), func() { cancel(errDeadline) })
 	t := &tracker{current: Progress{Nodes: nodes}, advanced: func(p Progress) {
 		if o.Deadline == 0 {
-			deadline.Reset(defaultDeadline)
+			deadline.Reset(max(defaultDeadline, time.Since(began)/2))
 		}
 		if o.Progress != nil {
 			o.Progress(p)

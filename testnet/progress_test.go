@@ -26,7 +26,7 @@ func TestDefaultDeadlineFollowsProgressButNotFlapping(t *testing.T) {
 
 		for i := range 4 {
 			tracker.surveyed([]Node{{MembersAlive: 3}, {MembersAlive: 3}, {MembersAlive: 2 - i%2}}, 1)
-			synctest.Sleep(defaultDeadline / 3)
+			synctest.Sleep(defaultDeadline / 2)
 		}
 		require.ErrorIs(t, context.Cause(ctx), errDeadline)
 		require.Equal(t, Progress{Nodes: 3, Ready: 3, Agreeing: 2, Seen: 8}, shown)

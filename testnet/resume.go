@@ -83,8 +83,8 @@ func (l Layout) checkSettings(p Plan, o Options) error {
 // startTogether is start for nodes that have run before. It starts all of them before it waits, because a voter is not ready
 // without the others.
 func (l Layout) startTogether(ctx context.Context, p Plan) (children []*Child, err error) {
-	for i, pn := range p.Nodes {
-		c, err := l.Spawn(pn, l.Bootstraps(p, i))
+	for i := range p.Nodes {
+		c, err := l.spawnNode(p, i, l.Bootstraps(p, i))
 		if err != nil {
 			return nil, err
 		}

@@ -45,7 +45,8 @@ type Options struct {
 	Dir    string // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
 	Binary string // the p2pnode binary to run; "" means the calling program
 
-	// Deadline is how long Up and Restart wait for the nodes to be ready and agree. With 0, they give up after 30 s without progress.
+	// Deadline is how long Up and Restart wait for the nodes to be ready and agree. With 0, they give up after at least 30 s
+	// without progress.
 	Deadline time.Duration
 	// Progress is called whenever Up has made progress, by one goroutine at a time. It may be nil.
 	Progress func(Progress)
@@ -203,7 +204,7 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 func (l Layout) startAgain(ctx context.Context, o Options, p Plan, i int) (Node, error) {
 	ctx, _, cancel := o.withDeadline(ctx, 1)
 	defer cancel()
-	c, err := l.Spawn(p.Nodes[i], l.Bootstraps(p, i))
+	c, err := l.spawnNode(p, i, l.Bootstraps(p, i))
 	if err != nil {
 		return Node{}, err
 	}

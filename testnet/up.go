@@ -113,7 +113,7 @@ const startsAtOnce = 16
 func (l Layout) start(ctx context.Context, p Plan) ([]*Child, error) {
 	children := make([]*Child, len(p.Nodes))
 	run := func(i int, bootstrap ...string) error {
-		c, err := l.Spawn(p.Nodes[i], bootstrap)
+		c, err := l.spawnNode(p, i, bootstrap)
 		if err != nil {
 			return err
 		}

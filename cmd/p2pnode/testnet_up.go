@@ -24,7 +24,7 @@ func (a *app) testnetUpCommand(o *testnet.Options) *cobra.Command {
 		Use:   "up -n N",
 		Short: "Start N nodes and wait until they converge",
 		Long: `Start N nodes as separate processes on free loopback ports, and wait until all of them hold the same state. Without
---timeout, it waits for as long as the nodes make progress, and gives up after 30 s without any.
+--timeout, it waits for as long as the nodes make progress, and gives up after at least 30 s without any.
 
 A testnet that is stopped, as after a reboot, is resumed with its data and settings, and without its faults. It keeps its number of
 nodes, unless -n is higher. Only 'p2pnode testnet down' erases a testnet.

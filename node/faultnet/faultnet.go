@@ -7,6 +7,7 @@
 package faultnet
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"math/rand/v2"
@@ -37,6 +38,7 @@ type Net struct {
 
 	mu     sync.Mutex
 	rules  Rules
+	text   []byte // of rules
 	readAt time.Time
 }
 
@@ -53,10 +55,15 @@ func (n *Net) read() bool {
 	n.readAt = time.Now()
 	var rules Rules
 	text, err := os.ReadFile(n.file)
-	if err != nil || json.Unmarshal(text, &rules) != nil {
+	switch {
+	case err != nil:
+		return false
+	case n.text != nil && bytes.Equal(text, n.text):
+		return true
+	case json.Unmarshal(text, &rules) != nil:
 		return false
 	}
-	n.rules = rules
+	n.rules, n.text = rules, text
 	return true
 }
 

@@ -14,6 +14,8 @@ import (
 const (
 	// restPerMember is the pause between two regular decisions, for each member. It keeps their share of the CPU constant.
 	restPerMember = time.Millisecond
+	// quietRestPerMember replaces it while nothing changes. Guess.
+	quietRestPerMember = 10 * time.Millisecond
 	// maxRest bounds the pause that Rest adds. Guess.
 	maxRest = 2 * time.Second
 	// maxSeenTopics bounds the names that Abandoned can return.
@@ -147,9 +149,9 @@ func (m *Monitor) Decided(v *View, results map[string]Result) {
 }
 
 // Rest lets the next regular decision wait for the neighbours' next beats, unless the members change. With the default beat
-// interval, that skips only the extra ticks of a busy node.
+// interval, that skips only the extra ticks of a busy node, and in a large network up to two beats.
 func (m *Monitor) Rest(beatInterval time.Duration, now time.Time) {
-	m.restUntil = now.Add(min(beatInterval*3/4, maxRest))
+	m.restUntil = now.Add(min(max(beatInterval*3/4, time.Duration(len(m.members))*quietRestPerMember), maxRest))
 }
 
 // Due reports whether a regular decision is due. membership is as in NoteTopics.

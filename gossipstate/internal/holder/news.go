@@ -24,7 +24,7 @@ const (
 
 func (h *Holder) newNews() *news.Spreader {
 	return news.New(news.Node{
-		Peers: h.newsPeers, Writable: h.env.CanPush, Lag: h.Meter.Lag,
+		Peers: h.newsPeers, Writable: h.env.CanPush, Lag: h.Meter.Starvation,
 		Held: func(owner wire.ID) (wire.Version, bool) {
 			item, held := h.Members().State.Item(owner)
 			return item.Version, held

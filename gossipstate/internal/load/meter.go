@@ -116,11 +116,11 @@ func (m *Meter) Lag(now time.Time) time.Duration {
 	return 0
 }
 
-// Starvation returns the Lag of a node that cannot keep up, and otherwise 0. Such a node spaces the work that can wait in proportion to
-// it. Each wake-up costs more on a starved machine, so retrying at the usual rate would keep it starved.
+// Starvation returns how long the work of a node that cannot keep up waits for a CPU, and otherwise 0. Such a node spaces the work that
+// can wait in proportion to it. Each wake-up costs more on a starved machine, so retrying at the usual rate would keep it starved.
 func (m *Meter) Starvation(now time.Time) time.Duration {
-	if lag := m.Lag(now); lag >= SaturatedLag {
-		return lag
+	if wait := max(m.Lag(now), m.own); wait >= SaturatedLag {
+		return wait
 	}
 	return 0
 }

@@ -24,13 +24,14 @@ import (
 
 // All are guesses.
 const (
-	roundGap    = 150 * time.Millisecond // between two rounds of announcements to a neighbour, on a node that has CPU time
-	maxRoundGap = time.Second
-	listDelay   = 300 * time.Millisecond // how long a leisurely change waits for company
-	othersDelay = 3 * time.Second        // of announcements to the peers that are not neighbours, and so have sources of their own
-	answerWait  = time.Second            // after which a request is sent to the other peers that have announced the change
-	lagFactor   = 4                      // both waits grow by this many times the node's scheduling lag
-	writeRetry  = 20 * time.Millisecond  // for a stream that takes no frame
+	roundGap     = 150 * time.Millisecond // between two rounds of announcements to a neighbour, on a node that has CPU time
+	busyRoundGap = 500 * time.Millisecond // replaces it while many changes flow, because each frame wakes both nodes
+	maxRoundGap  = 2 * time.Second
+	listDelay    = 300 * time.Millisecond // how long a leisurely change waits for company
+	othersDelay  = 3 * time.Second        // of announcements to the peers that are not neighbours, and so have sources of their own
+	answerWait   = time.Second            // after which a request is sent to the other peers that have announced the change
+	lagFactor    = 4                      // both waits grow by this many times the node's scheduling lag
+	writeRetry   = 20 * time.Millisecond  // for a stream that takes no frame
 
 	// While flowChanges changes come within flowsFor, the copies of two nodes are expected to differ.
 	flowChanges = 8
@@ -126,12 +127,16 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 
 // roundFor returns when a neighbour should get its next frame, for a change of the given urgency.
 func (s *Spreader) roundFor(l *link, u Urgency, now time.Time) time.Time {
-	gap := min(roundGap+lagFactor*s.node.Lag(now), maxRoundGap)
+	gap := roundGap
+	if s.Flows(now) {
+		gap = busyRoundGap
+	}
+	gap = min(gap+lagFactor*s.node.Lag(now), maxRoundGap)
 	switch u {
 	case Urgent:
 		return now
 	case Leisurely:
-		return now.Add(listDelay)
+		return now.Add(max(gap, listDelay))
 	}
 	return l.round.Add(gap)
 }
@@ -256,7 +261,9 @@ func (s *Spreader) Frames(now time.Time) (frames []tree.Frame) {
 }
 
 // Flows reports whether many changes are on their way, so that the fingerprints of two nodes are expected to differ.
-func (s *Spreader) Flows(now time.Time) bool { return now.Sub(s.changed[flowChanges-1]) < flowsFor }
+func (s *Spreader) Flows(now time.Time) bool {
+	return now.Sub(s.changed[flowChanges-1]) < flowsFor+2*lagFactor*s.node.Lag(now)
+}
 
 // Lost forgets a peer whose stream has ended.
 func (s *Spreader) Lost(peer wire.ID) { delete(s.links, peer) }
