@@ -30,7 +30,7 @@ const (
 	// can thus hold only a few of the maxServing slots, however slowly it sends.
 	serveEvery = 5 * time.Second
 	serveBurst = 4
-	maxServing = 64
+	maxServing = 16
 )
 
 // exchanged is the result of an outbound exchange.

@@ -28,6 +28,9 @@ const (
 	firstAdvertise = 30 * time.Second
 	firstRenewal   = 5 * time.Minute
 	renewalGrowth  = 4
+
+	// firstRecords is how many of the nodes that start together store a record before the first renewal (guess).
+	firstRecords = 4
 )
 
 // rendezvousDHT is what the rendezvous loops need of a DHT.
@@ -91,12 +94,13 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 			continue
 		}
 		table.reset()
+		records := sampleSize
 		if fresh {
-			fresh = false
 			sleep(ctx, jitter(firstAdvertise), nil, 0)
-			if !d.advertisesEarly() {
-				sleep(ctx, renewal.next(), nil, 0)
-			}
+			fresh, records = false, firstRecords
+		}
+		if ctx.Err() != nil || !d.isAdvertiser(records) {
+			sleep(ctx, renewal.next(), nil, 0)
 			continue
 		}
 		if err := r.advertise(ctx); err != nil {
@@ -115,13 +119,12 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 	}
 }
 
-// advertisesEarly decides whether this node stores its first record after firstAdvertise, or only when the first renewal would be
-// due. A record costs about ten connections, more than the node needs for its neighbours, and each node that a lookup finds knows
-// further ones. Of many nodes that start together, only a few therefore advertise early, as do all that lack neighbours.
-func (d *Discovery) advertisesEarly() bool {
-	const few = 4 // guess
+// isAdvertiser decides whether this node stores its record this time, so that a large network has about the given number. A record
+// costs about ten connections, more than the node needs for its neighbours, and each node that a lookup finds knows further ones. A
+// node that lacks neighbours always stores one.
+func (d *Discovery) isAdvertiser(records int) bool {
 	known := d.count.candidates.Load()
-	return d.shortage() != noShortage || known < sampleSize || rand.Int64N(known+1) < few
+	return d.shortage() != noShortage || known < sampleSize || rand.Int64N(known+1) < int64(records)
 }
 
 // lookupLoop looks up other nodes until ctx is done: repeatedly while there have been too few neighbours for longer

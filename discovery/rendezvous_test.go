@@ -198,7 +198,7 @@ func TestFrequentWakeupsDoNotCauseABusyLoop(t *testing.T) {
 	})
 }
 
-func TestFewOfManyNodesAdvertiseEarlyAndTheRestSoonAfter(t *testing.T) {
+func TestFewOfManyNodesAdvertise(t *testing.T) {
 	for _, test := range []struct {
 		name                           string
 		candidates, neighbours, chosen int64
@@ -218,7 +218,7 @@ func TestFewOfManyNodesAdvertiseEarlyAndTheRestSoonAfter(t *testing.T) {
 				synctest.Sleep(firstAdvertise)
 				require.Equal(t, test.early, d.Counters().Advertisements > 0)
 				synctest.Sleep(firstRenewal)
-				require.NotZero(t, d.Counters().Advertisements)
+				require.Equal(t, test.early, d.Counters().Advertisements > 1)
 			})
 		})
 	}

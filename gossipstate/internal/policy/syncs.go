@@ -28,8 +28,8 @@ const (
 	SyncBackoffMin = 700 * time.Millisecond
 	// SyncAlone is how long a running sync delays syncs with other peers, which would fetch the same data.
 	SyncAlone = time.Second
-	// starvedSyncGap times View.Starvation is added to SyncAlone, because syncs then take longer (guess).
-	starvedSyncGap = 32
+	// starvedSyncGap times View.Starvation is added to SyncAlone, and follows a sync that has brought nothing (guess).
+	starvedSyncGap = 64
 	// maxStarvedJoins is how many sessions a starved node serves before it refuses joining nodes, which have other peers (guess).
 	maxStarvedJoins = 2
 	// YieldSync is how long the larger owner waits for the smaller one to start the first sync of a connection.
@@ -75,6 +75,7 @@ type Syncs struct {
 	served    int       // running inbound sessions
 	lastStart time.Time // of the newest outbound sync or, before the first, of the first inbound session
 
+	foundNothing bool // the latest outbound sync was complete, and has brought nothing
 	succeeded bool
 	caughtUp  time.Time
 
@@ -115,7 +116,11 @@ func (s *Syncs) Due(v View) *Peer {
 		return nil
 	}
 	running := s.started > 0 || !s.succeeded && s.served > 0
-	if running && v.Now.Before(s.lastStart.Add(min(SyncAlone+starvedSyncGap*v.Starvation, SyncTimeout))) {
+	starvedGap := min(starvedSyncGap*v.Starvation, s.cfg.AntiEntropy)
+	switch since := v.Now.Sub(s.lastStart); {
+	case running && since < SyncAlone+starvedGap:
+		return nil
+	case s.foundNothing && since < starvedGap:
 		return nil
 	}
 	var due []*Peer
@@ -169,7 +174,7 @@ func (s *Syncs) Start(p *Peer, now time.Time) {
 // run another one with p at once, and report that to Done too.
 func (s *Syncs) Done(v View, p *Peer, r SessionResult) (resume bool) {
 	s.started--
-	s.succeeded = s.succeeded || r.OK
+	s.succeeded, s.foundNothing = s.succeeded || r.OK, r.OK && !r.Truncated && r.Repaired == 0
 	if r.OK && !r.Truncated && s.caughtUp.IsZero() {
 		s.caughtUp = v.Now
 	}
