@@ -71,7 +71,7 @@ type Config struct {
 
 	// AdvertiseInterval is the time between renewals of this node's DHT record in a stable network; the first renewals
 	// come sooner. The default is 1 h and the range is 1 min to 1 h, a third of recordTTL. A renewal opens about ten
-	// connections, each costing 20 ms of CPU time and 10 KB.
+	// connections, each costing 20 ms of CPU time and 10 KB, so in a large network only about 16 nodes make each one.
 	AdvertiseInterval time.Duration
 
 	// LookupInterval is the time between DHT lookups while there are enough neighbours. The default is 1 h and the

@@ -56,9 +56,9 @@
 // peers in the view. Lookups thus do not turn the nodes closest to the rendezvous into hubs. The first nodes of a
 // network still have more connections than others, because every later node may choose them.
 //
-// A node stores its own record in the DHT within half a minute of its start. If it has enough neighbours and knows n
-// peers, it does so only with a probability of 16/(n+1), and otherwise within six minutes. Peer exchange advertises it
-// meanwhile.
+// A node stores its own record in the DHT within half a minute of its start, and then renews it. If it has enough neighbours and
+// knows n peers, with n at least 16, it stores the first record only with a probability of 4/(n+1), and each later one with 16/(n+1).
+// Peer exchange advertises the other nodes.
 //
 // A host with more than Config.Most peers advertises other peers to new nodes, and then closes the connections that it
 // does not need, with libp2p's error code for a resource limit. This frees capacity for the next new node. Peers that

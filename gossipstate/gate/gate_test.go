@@ -8,10 +8,12 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	mocknet "github.com/libp2p/go-libp2p/p2p/net/mock"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/discovery/conns"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/progress"
 	"github.com/p2pnode/p2pnode/testnet/testkit/testseed"
 )
@@ -82,4 +84,19 @@ func TestProgressExtendsTheListExchangeTimeoutOnlyForMembers(t *testing.T) {
 		synctest.Sleep(exchangeTimeout)
 		require.Error(t, member.Err(), "a stalled exchange ends")
 	})
+}
+
+func TestFollowerSeeksOnlyANodeThatItsApplicationHasChosen(t *testing.T) {
+	for why, sought := range map[conns.Reason]bool{conns.Other: true, conns.Source: true, conns.Lookup: false, conns.Neighbour: false} {
+		net, err := mocknet.FullMeshLinked(2)
+		require.NoError(t, err)
+		defer net.Close()
+		h, node := net.Hosts()[0], net.Hosts()[1].ID()
+		g, err := New(Config{})
+		require.NoError(t, err)
+		require.NoError(t, g.Attach(Attachment{Host: h, Network: "main", Follower: true}))
+		require.NoError(t, conns.Dial(t.Context(), h, why, peer.AddrInfo{ID: node}))
+		g.NoteIdentity(h.Network().ConnsToPeer(node)[0], "p2pnode/test", []protocol.ID{"/p2pnode/main/sync/1.0.0"})
+		require.Equal(t, sought, g.isSought(node), why)
+	}
 }

@@ -164,3 +164,24 @@ func TestPollStreamsCountTowardsThePeerLimitButDelayNoSync(t *testing.T) {
 	require.True(t, s.Serve(f.View, p, false))
 	require.True(t, p.InSession())
 }
+
+func TestStarvedNodeRestsOnlyAfterASyncThatHasBroughtNothing(t *testing.T) {
+	for _, c := range []struct {
+		starvation time.Duration
+		repaired   int
+		rests      bool
+	}{{0, 0, false}, {100 * time.Millisecond, 1, false}, {100 * time.Millisecond, 0, true}} {
+		f, p := newFixture(0), NewPeer(ownerN(5))
+		s := f.syncs(1, false)
+		f.Peers.Add(p)
+		f.Starvation = c.starvation
+		s.Connected(p, true, f.Now)
+		require.Same(t, p, s.Due(f.View))
+		s.Done(f.View, p, SessionResult{OK: true, Repaired: c.repaired})
+		p.SyncAt = f.Now
+		require.Equal(t, c.rests, s.Due(f.View) == nil, c)
+		if f.Now = f.Now.Add(starvedSyncGap * c.starvation); c.rests {
+			require.Same(t, p, s.Due(f.View))
+		}
+	}
+}
