@@ -14,9 +14,10 @@ import (
 var worldScale = flag.Bool("world-scale", false, "run TestWorldwideScale")
 
 // TestWorldwideScale measures the bytes and the CPU time that each node spends on forming a network, on idling, and on a change, a join
-// and a crash. Run it with several sizes, to see how each grows.
+// and a crash. Run it with several sizes, to see how each grows. The later figures leave out the idle cost, so -world-settle must cover
+// the forming of the trees: one minute is too short for 128 nodes.
 //
-//	go test ./node -run WorldwideScale -v -world-scale -world-nodes 512
+//	go test ./node -run WorldwideScale -v -world-scale -world-nodes 32
 func TestWorldwideScale(t *testing.T) {
 	t.Parallel()
 	if !*worldScale {

@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-all=(world subscribers churn scale detection loss overload lone curve conditions audience saturated crowded rates feed idle writes bandwidth growth)
+all=(world subscribers churn detection loss overload lone curve conditions audience saturated crowded rates feed idle writes bandwidth growth)
 programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
 release=ac02a19c # 0.9, as in compare/build.go
 ours=p2pnode${WITH_RELEASE:+,p2pnode-0.9}
@@ -32,13 +32,6 @@ step_writes() { compare -measures put; }
 step_feed() { go test ./node -run '^$' -bench Feed -benchtime 200x -readers 1000 || status=1; }
 step_bandwidth() { go test ./gossipstate/replica -run '(Sync|Write)OverASlowLink' -count 1 -v || status=1; }
 step_growth() { go test ./testnet/e2e -run '^$' -bench Growth -benchtime 1x -timeout 15m || status=1; }
-
-step_scale() {
-	local nodes
-	for nodes in ${NODES:-32 128 512}; do
-		go test ./node -run WorldwideScale -count 1 -timeout 15m -v -world-scale -world-nodes "$nodes" -world-settle 60s || status=1
-	done
-}
 
 step_conditions() {
 	local flags
