@@ -67,6 +67,39 @@ func (t *topic) mayBeLostWithDisk(p pin, theirs *peerView) bool {
 	return t.covered(&p.sourced) == noEvidence && coveredBy(theirs.marks[s.Owner], &p.sourced) == noEvidence
 }
 
+// isInDoubt reports whether the value w counts as received only because the floor of its owner's dropped copy had passed it.
+// The owner has then either deleted w and lost that delete, or written w after a revert, at a version that it had used before.
+func (t *topic) isInDoubt(w *sourced) (inDoubt bool) {
+	if !w.Live() || w.source.Owner != w.Owner {
+		return false
+	}
+	for _, m := range t.receipts.marks[w.Owner] {
+		switch {
+		case !m.covers(w):
+		case m.mayHaveEntry(w.Record), m.mayBeLegacy():
+			return false
+		default:
+			inDoubt = true
+		}
+	}
+	return inDoubt
+}
+
+// mayFollowRevert reports whether r is a value that this node may have written after a revert.
+func (t *topic) mayFollowRevert(r gossipstate.Record) bool {
+	d, _, _ := t.state.Digest(r.Owner)
+	return r.Live() && origin.HistoryOf(&d).SourceOf(r.Entry).Version > wire.Version(t.settledVersion.value)
+}
+
+// signedAgain returns the mutation that gives the value r a new source, and leaves its rank unchanged.
+func signedAgain(r gossipstate.Record) gossipstate.Mutation {
+	e := r.Entry
+	return gossipstate.Mutation{
+		Key: e.Key, Value: e.Value, ContentType: e.ContentType, Clock: e.Clock,
+		Written: e.Written, Expires: e.Expires, Ext: writeOf(r).WithoutSource(),
+	}
+}
+
 // settledVersion follows the latest version of this node that is settled.
 type settledVersion struct {
 	storedMaximum

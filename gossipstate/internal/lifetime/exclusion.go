@@ -145,7 +145,7 @@ func (t *topic) dropSuspects() {
 	pending := t.takeBackOwn(found)
 	if len(found)+len(tainted)+len(pending) > 0 {
 		t.receipts = receipts{changed: true} // a write that a suspect has replaced must not count as obsolete
-		t.refused, t.objected = nil, nil
+		t.refused, t.objected, t.doubted = nil, nil, nil
 	}
 	if t.excluded.pending = pending; len(pending) == 0 {
 		t.excluded = excluded{done: t.exclusion.ID, changed: true}

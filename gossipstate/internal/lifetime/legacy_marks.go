@@ -33,6 +33,9 @@ func legacyMarks(values [][]byte) (marks []mark) {
 	return marks
 }
 
+// mayBeLegacy reports whether m looks like a result of legacyMarks.
+func (m *mark) mayBeLegacy() bool { return m.Keys == 0 && m.Floor >= m.Version }
+
 func valuesOf(records iter.Seq[gossipstate.Record]) (values [][]byte) {
 	for r := range records {
 		values = append(values, r.Entry.Value)

@@ -99,12 +99,14 @@ func (m *mark) covers(w *sourced) bool {
 	return writeOf(w.Record).Time() <= m.Newest && m.mayHaveHad(w)
 }
 
-// mayHaveHad reports whether w can have been in the copy that m describes.
+// mayHaveHad reports whether w can have been in the copy that m describes, or in an earlier version of it.
 func (m *mark) mayHaveHad(w *sourced) bool {
-	if w.Entry == nil || w.source.Version <= m.Floor {
-		return true
-	}
-	return m.Keys&filterBit(w.Entry.Key) != 0 && writeOf(w.Record).Time() <= m.Newest
+	return w.Entry == nil || w.source.Version <= m.Floor || m.mayHaveEntry(w.Record)
+}
+
+// mayHaveEntry reports whether r can have been in the copy when that was dropped.
+func (m *mark) mayHaveEntry(r gossipstate.Record) bool {
+	return m.Keys&filterBit(r.Entry.Key) != 0 && writeOf(r).Time() <= m.Newest
 }
 
 func (m mark) checksum() uint64 {

@@ -259,22 +259,31 @@ func (t *topic) mayObject(w *sourced) bool {
 	return t.isWriter(t.cfg.Self) && t.mayEnd(t.cfg.Self, w.Record) && t.node.Peer(w.Owner).Reviews
 }
 
-// objections returns this node's own objections, and those of peers that have yet to reach a running owner.
-func (t *topic) objections() (all []objection) {
+// addObjections adds to a request this node's own objections, and those of peers that have yet to reach a running owner.
+func (t *topic) addObjections(request *Report) {
+	inDoubt := map[objection]bool{}
 	for owner, c := range t.refused {
 		for _, w := range c.writes {
 			if t.isObsolete(&w) && t.mayObject(&w) {
-				all = append(all, objection{owner, idOf(w.Record)})
+				inDoubt[objection{owner, idOf(w.Record)}] = t.isInDoubt(&w)
 			}
 		}
 	}
 	for owner, records := range t.objected {
 		for _, r := range records {
-			all = append(all, objection{owner, idOf(r)})
+			inDoubt[objection{owner, idOf(r)}] = t.doubted[idOf(r)]
 		}
 	}
-	slices.SortFunc(all, func(a, b objection) int { return cmp.Or(a.Owner.Compare(b.Owner), a.Write.compare(b.Write)) })
-	return all[:min(len(all), maxObjections)]
+	order := func(a, b objection) int { return cmp.Or(a.Owner.Compare(b.Owner), a.Write.compare(b.Write)) }
+	for _, o := range slices.SortedFunc(maps.Keys(inDoubt), order) {
+		if len(request.objections) == maxObjections || len(request.undecided) == maxExceptions {
+			return
+		}
+		request.objections = append(request.objections, o)
+		if inDoubt[o] {
+			request.undecided = append(request.undecided, o.Write)
+		}
+	}
 }
 
 // takeObjections records the held entries to which a peer objects.
@@ -285,6 +294,10 @@ func (t *topic) takeObjections(peer wire.ID, request *Report) {
 	named, owners := map[objection]bool{}, map[wire.ID]bool{}
 	for _, o := range request.objections {
 		named[o], owners[o.Owner] = true, true
+	}
+	inDoubt := map[writeID]bool{}
+	for _, id := range request.undecided {
+		inDoubt[id] = true
 	}
 	for owner := range owners {
 		found := slices.DeleteFunc(t.sharedEntries(owner), func(r gossipstate.Record) bool {
@@ -297,6 +310,9 @@ func (t *topic) takeObjections(peer wire.ID, request *Report) {
 			t.hurryReview()
 		}
 		put(&t.objected, owner, found)
+		for _, r := range found {
+			put(&t.doubted, idOf(r), inDoubt[idOf(r)])
+		}
 		t.inheritGaps(request)
 	}
 }
@@ -310,6 +326,9 @@ func (t *topic) sharedEntries(owner wire.ID) []gossipstate.Record {
 // reviewObjections forgets the objections that have been resolved, and drops the copies whose owners cannot withdraw
 // the obsolete writes.
 func (t *topic) reviewObjections() {
+	if len(t.objected) == 0 {
+		t.doubted = nil
+	}
 	if len(t.refused)+len(t.objected) == 0 {
 		return
 	}
@@ -346,15 +365,21 @@ func (t *topic) replacePins(obsolete []gossipstate.Record) {
 	}
 }
 
-// withdrawObsolete withdraws the entries of this node to which a peer has objected. They stay pinned until a review.
+// withdrawObsolete withdraws the entries of this node to which a peer has objected. They stay pinned until a review. If the
+// objection is in doubt, it signs an unsettled value again instead.
 func (t *topic) withdrawObsolete(commit func(Commit)) {
-	var mutations []gossipstate.Mutation
+	var mutations, kept []gossipstate.Mutation
 	for _, r := range t.objected[t.cfg.Self] {
+		if t.doubted[idOf(r)] && t.mayFollowRevert(r) {
+			kept = append(kept, signedAgain(r))
+			continue
+		}
 		// The lowest clock keeps the withdrawal from beating a key that has been created again.
 		ext := writeOf(r).MarkEnded(nil, origin.Freed)
 		mutations = append(mutations, gossipstate.Mutation{Key: r.Entry.Key, Delete: true, Clock: 1, Ext: ext})
 		t.protect(r.Entry.Key)
 	}
+	commit(t.commit(Keep, kept))
 	t.own.yielding = true
 	commit(t.commit(Retract, mutations))
 	t.own.yielding = false

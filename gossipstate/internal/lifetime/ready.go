@@ -133,6 +133,7 @@ const (
 	Announce Purpose = "announce which copies this node keeps"
 	GiveUp   Purpose = "give up the keys that peers have forgotten"
 	Retract  Purpose = "withdraw keys that were deleted while this node was away"
+	Keep     Purpose = "keep values that may have been written after a revert"
 	Exclude  Purpose = "undo what peers wrote after they had lost access"
 )
 

@@ -22,7 +22,8 @@ const (
 	MaxReport = 4 << 20
 )
 
-// Report describes one node's state of a topic. A request has only gaps and objections.
+// Report describes one node's state of a topic. A request has only gaps, objections, and as undecided the writes
+// whose objections are in doubt.
 type Report struct {
 	// unadopted is set while values wait for the sender to adopt them, and partial if some pins are not listed.
 	unadopted, partial bool

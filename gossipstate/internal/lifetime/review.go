@@ -131,7 +131,9 @@ func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) 
 	case !e.cfg.KeepsKeys, t == e.members:
 	case hasMarks && !t.needsReview() && !e.needsProgress():
 	case e.node.Peer(peer).Reviews:
-		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
+		request := &Report{gaps: positionsOf(t.reviews.gaps)}
+		t.addObjections(request)
+		return request
 	case isMember:
 		t.syncedWithoutReport()
 	}

@@ -111,8 +111,11 @@ func (w Write) WithSource(source Source) []byte {
 	return ext
 }
 
-// WithoutSource returns the ext of the copy w without its source.
+// WithoutSource returns the ext of w without its source.
 func (w Write) WithoutSource() []byte {
+	if !w.Copy {
+		return w.WithSource(Source{})
+	}
 	w.Copy = false
 	return w.Ext(Source{})
 }
