@@ -182,3 +182,32 @@ func TestDroppedTombstonesMakeTwoHistoriesEqual(t *testing.T) {
 	require.Equal(t, ours, otherOurs)
 	require.Equal(t, theirs, otherTheirs)
 }
+
+// The peer must delete a key after one history and keep it after the other, but it holds and receives the same states in both.
+func TestARevertLooksLikeAnAbsenceToAPeerBelowTheFloor(t *testing.T) {
+	run := func(isReverted bool) (held, received [32]byte) {
+		m := newMortal(t)
+		revert, writeAt := m.save(), m.tick()
+		write := func(key string) {
+			_, err := m.tryForgetting(writeAt, 0, set(key, "x"))
+			require.NoError(t, err)
+		}
+		write("key")
+		peer, deleted := m.backup(), "key"
+		if isReverted {
+			revert()
+			write("other")
+			deleted = "other"
+		}
+		m.do(del(deleted))
+		_, err := m.tryForgetting(m.tick(), ForgetAll)
+		require.NoError(t, err)
+		_, theirs, _ := peer.Digest(m.self.ID)
+		_, ours, _ := m.state.Digest(m.self.ID)
+		return wire.Sum(theirs.Digest), wire.Sum(ours.Digest)
+	}
+	held, received := run(true)
+	otherHeld, otherReceived := run(false)
+	require.Equal(t, held, otherHeld)
+	require.Equal(t, received, otherReceived)
+}

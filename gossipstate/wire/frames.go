@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/binary"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -130,7 +131,13 @@ type Want struct {
 	// Beat, on Members, also requests a newer proof of life. A peer that has the same digest sends it with its newest beat, if the index
 	// of that beat is at least Beat. 0 requests no beat.
 	Beat uint32
+
+	// Root is the ShortRoot of the sender's copy, or 0. Only the owner needs it, to recognize a state that it has lost.
+	Root uint64
 }
+
+// ShortRoot returns the first 8 bytes of the item's root, as a big-endian number.
+func (it Item) ShortRoot() uint64 { return binary.BigEndian.Uint64(it.Root[:]) }
 
 // Cursor is the position reached in a multi-part update. A peer that would send the same update resumes after it.
 type Cursor struct {
@@ -206,7 +213,9 @@ func itemsToPB(l *SyncItems) *pb.SyncItems {
 func wantsToPB(l *SyncWants) *pb.SyncWants {
 	m := &pb.SyncWants{Topic: []byte(l.Topic), Digests: l.Digests}
 	for _, w := range l.Wants {
-		want := &pb.SyncWant{Owner: w.Owner[:], Generation: uint64(w.Generation), Version: uint64(w.Version), Beat: w.Beat}
+		want := &pb.SyncWant{
+			Owner: w.Owner[:], Generation: uint64(w.Generation), Version: uint64(w.Version), Beat: w.Beat, Root: w.Root,
+		}
 		if c := w.Staged; c != nil {
 			want.Staged = &pb.SyncCursor{
 				Generation: uint64(c.Generation), Previous: uint64(c.Previous), Floor: uint64(c.Floor), Version: uint64(c.Version),
@@ -371,7 +380,7 @@ func wantsFromPB(m *pb.SyncWants) (*SyncWants, error) {
 	}
 	s := &SyncWants{Topic: topic, Wants: make([]Want, len(m.Wants)), Digests: m.Digests}
 	for i, w := range m.Wants {
-		s.Wants[i] = Want{Generation: Generation(w.Generation), Version: Version(w.Version), Beat: w.Beat}
+		s.Wants[i] = Want{Generation: Generation(w.Generation), Version: Version(w.Version), Beat: w.Beat, Root: w.Root}
 		if err := fill(s.Wants[i].Owner[:], w.Owner, "owner"); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package wire_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"math"
 	"strings"
@@ -44,6 +45,8 @@ func validSyncFrames() []vector {
 	wants := wire.SyncWants{Topic: "main", Wants: []wire.Want{{Owner: alice.id, Generation: sampleGen, Version: 299}, {Owner: bob.id}}}
 	wanted := message(nil).bytes(1, []byte("main")).sub(2, slowWant(&wants.Wants[0])).sub(2, slowWant(&wants.Wants[1]))
 	life := wire.SyncWants{Topic: "members", Wants: []wire.Want{{Owner: alice.id, Generation: sampleGen, Version: 299, Beat: 130}}}
+	rooted := wire.SyncWants{Topic: "main", Wants: []wire.Want{{Owner: alice.id, Generation: sampleGen, Version: 300, Root: item.ShortRoot()}}}
+	withRoot := slowWant(&rooted.Wants[0]).fixed64(6, binary.BigEndian.Uint64(item.Root[:8]))
 	asked := wants
 	asked.Digests = true
 	u := sampleUpdate()
@@ -61,6 +64,8 @@ func validSyncFrames() []vector {
 		valid("sync-wants", "What is newer than version 299 of alice, and all of bob.", wire.SyncFrame{Wants: &wants}, message(nil).sub(3, wanted)),
 		valid("sync-wants-beat", "The same of alice, or version 299 again with beat 130 or a later one.", wire.SyncFrame{Wants: &life},
 			message(nil).sub(3, message(nil).bytes(1, []byte("members")).sub(2, slowWant(&life.Wants[0]).uint(5, 130)))),
+		valid("sync-wants-root", "Sent to alice by a holder of its first item in sync-items.", wire.SyncFrame{Wants: &rooted},
+			message(nil).sub(3, message(nil).bytes(1, []byte("main")).sub(2, withRoot))),
 		valid("sync-wants-digests", "The digests of two owners.", wire.SyncFrame{Wants: &asked}, message(nil).sub(3, wanted.bool(3, true))),
 		valid("sync-update", "A snapshot, its owner heard 1,500 ms ago.", wire.SyncFrame{Update: &wire.SyncUpdate{Topic: "main", Update: u, Age: 1500 * time.Millisecond}},
 			slowSyncUpdate("main", &u, 1500)),

@@ -3,6 +3,7 @@ package wire_test
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -293,6 +294,9 @@ func syncFrameOf(f *wire.SyncFrame) *syncFrameJSON {
 
 func wantOf(w *wire.Want) itemJSON {
 	j := itemJSON{Owner: hexOf(w.Owner[:]), Generation: uint64(w.Generation), Version: uint64(w.Version), Beat: w.Beat}
+	if w.Root != 0 {
+		j.Root = fmt.Sprintf("%016x", w.Root)
+	}
 	if c := w.Staged; c != nil {
 		j.Staged = &cursorJSON{
 			Generation: uint64(c.Generation), Previous: uint64(c.Previous), Floor: uint64(c.Floor), Version: uint64(c.Version), Key: c.Key,

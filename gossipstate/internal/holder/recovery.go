@@ -85,7 +85,7 @@ func (h *Holder) withholds(tt *Topic, want wire.Want, p gossipstate.ID) bool {
 	if reportsFork(want) {
 		h.checkFork(tt, p)
 	}
-	if !tt.Lacks(want.Generation, want.Version) {
+	if !tt.Lacks(want.Generation, want.Version) && !h.showsHiddenFork(tt, want, p) {
 		return false
 	}
 	if !tt.lost.Has(want.Generation, want.Version) {
@@ -95,6 +95,21 @@ func (h *Holder) withholds(tt *Topic, want wire.Want, p gossipstate.ID) bool {
 		h.fetchOwn(tt, p)
 	}
 	return true
+}
+
+// showsHiddenFork reports whether p's want names a state that was lost in a revert, and p can return that state.
+func (h *Holder) showsHiddenFork(tt *Topic, want wire.Want, p gossipstate.ID) bool {
+	if !h.IsMember(p) || h.Access().ReadOnly(p) {
+		return false
+	}
+	return tt.floorHidesFork(want.Generation, signedState{want.Version, want.Root})
+}
+
+// nextLost returns the newest returned state that has writes which this node lacks.
+func (tt *Topic) nextLost() (next recovery.Returned, ok bool) {
+	return tt.lost.Next(func(r recovery.Returned) bool {
+		return tt.State.Lacks(tt.Self, r.State) || tt.floorHidesFork(r.Digest.Generation, stateOf(r.Digest.Item()))
+	})
 }
 
 // reportsFork reports whether the sender of want holds a copy, but cannot continue it by a delta.
@@ -136,7 +151,7 @@ func (h *Holder) isRecovering(tt *Topic) bool {
 			return true
 		}
 	}
-	_, waiting := tt.lost.Next(tt.State)
+	_, waiting := tt.nextLost()
 	return waiting
 }
 
@@ -221,7 +236,7 @@ func (h *Holder) mergeLost(tt *Topic, now time.Time) error {
 		return nil
 	}
 	for {
-		lost, waiting := tt.lost.Next(tt.State)
+		lost, waiting := tt.nextLost()
 		if !waiting {
 			delete(h.recovery.blocked, tt.Name)
 			return nil
@@ -269,6 +284,7 @@ func (h *Holder) merge(tt *Topic, lost recovery.Returned, now time.Time) error {
 		}
 	}
 	tt.Merged = pending.Digest().Version
+	tt.own.noteMerged(&lost.Digest)
 	if recovered.Reverted {
 		h.rollback.noteRevert(slices.Contains(tt.own.generations, lost.Digest.Generation))
 	}

@@ -21,6 +21,10 @@ func (tt *Topic) wantOf(owner gossipstate.ID, p gossipstate.ID) wire.Want {
 	if d, _, held := tt.State.Digest(owner); held {
 		want.Generation, want.Version = d.Generation, d.Version
 	}
+	if owner == p && tt.Name != wire.Members {
+		held, _ := tt.State.Item(owner)
+		want.Root = held.ShortRoot()
+	}
 	return want
 }
 

@@ -64,12 +64,10 @@ func (in *Inbox) Add(v *wire.Verified, from gossipstate.ID, now time.Time) (goss
 	return gossipstate.Applied, nil
 }
 
-// Next returns the newest waiting state that has writes which own lacks. It drops the states that have none, such as the one that
-// was merged last. ok is false if no state is left.
-func (in *Inbox) Next(own *gossipstate.State) (next Returned, ok bool) {
-	in.waiting = slices.DeleteFunc(in.waiting, func(r Returned) bool {
-		return !own.Lacks(in.owner, r.State)
-	})
+// Next returns the newest waiting state for which isLost returns true. It drops the others, such as the one that was merged last.
+// ok is false if no state is left.
+func (in *Inbox) Next(isLost func(Returned) bool) (next Returned, ok bool) {
+	in.waiting = slices.DeleteFunc(in.waiting, func(r Returned) bool { return !isLost(r) })
 	if len(in.waiting) == 0 {
 		return Returned{}, false
 	}
