@@ -40,9 +40,6 @@ func runRestartSeed(seed uint64) historyResult {
 	on(holder, "partition")
 	if rng.IntN(4) > 0 { // otherwise the node only restarts
 		on(n, lose)
-		if lose == "revert" {
-			changes = changes[:1] // dropping tombstones now is the exception "hidden revert", which TestRevertedNodes has
-		}
 	}
 	write(10)
 	g.do(operation{name: "crash-loop", nodes: []int{n.index}, duration: repeatEvery * time.Duration(1+20*rng.IntN(2))})
