@@ -58,3 +58,12 @@ func TestPlainSubscriberGetsEachOfManyLargeValues(t *testing.T) {
 		}
 	})
 }
+
+func TestStartOfAFastFeedFitsIntoTheDefaultQueueOfPubsub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSteadyFeed(t, byReplica, steadyLoad{perSecond: 1000, bytes: 16, topics: 1})
+		r := f.addReceiver(plain, 2000)
+		f.write(0)
+		require.Zero(t, r.lost)
+	})
+}

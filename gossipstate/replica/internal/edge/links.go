@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/quic-go/quic-go"
@@ -27,6 +28,8 @@ const (
 	// probeAfter is the number of messages between two probes of a link that is on time. A probe costs as much as a few of them.
 	probeAfter   = 32
 	probeTimeout = 10 * time.Second
+	// recountAfter is the longest that bytes count as unsent without a break. Those that pubsub has dropped would otherwise count for ever.
+	recountAfter = 10 * time.Second
 
 	// A subscriber gets thinned messages once its link has been late by policy.RoomyDelay for thinAfter. It needs batches if the link
 	// is still late after batchAfter, and then by batchDelay, while the messages cannot be thinned.
@@ -83,9 +86,13 @@ type link struct {
 	batchUntil time.Time
 
 	// These are for QUIC.
-	unsent int    // bytes that pubsub has been given, and that had not left at the latest sample
-	latest int    // bytes of the latest message, which may be about to leave
-	sent   uint64 // the counter of the connection at the latest sample
+	total   int64     // bytes of all messages
+	latest  int       // bytes of the latest message, which may be about to leave
+	unsent  int       // bytes that had not left at the latest count
+	emptyAt time.Time // when unsent was last zero
+	sent    uint64    // the counter of the connection at the latest count
+	carried int       // bytes that have left since the latest sample
+	outlet  outlet
 
 	// These are for other transports.
 	unprobed int           // messages since the latest probe
@@ -101,17 +108,39 @@ func newLink(c network.Conn) *link {
 }
 
 // handed records a message of that size.
-func (l *link) handed(bytes int) {
-	l.unsent, l.latest = l.unsent+bytes, bytes
+func (l *link) handed(bytes int, now time.Time) {
+	l.resume(now)
+	l.total, l.unsent, l.latest = l.total+int64(bytes), l.unsent+bytes, bytes
 	l.unprobed++
 }
 
-// quicQueueing returns a measure of how long a message waits in this node and in the network.
-func (l *link) quicQueueing(stats quic.ConnectionStats, elapsed time.Duration) time.Duration {
+// resume drops the earlier measurements if they are too old to compare.
+func (l *link) resume(now time.Time) {
+	if now.Sub(l.sampledAt) <= steadyFor {
+		return
+	}
+	if l.quic != nil {
+		l.count(l.quic.ConnectionStats(), now)
+	}
+	l.sampledAt, l.late, l.excess, l.carried = now, 0, 0, 0
+}
+
+// count brings unsent up to date.
+func (l *link) count(stats quic.ConnectionStats, now time.Time) {
 	sent := stats.BytesSent - min(stats.BytesLost+packetOverhead*stats.PacketsSent, stats.BytesSent)
 	carried := int(sent - min(l.sent, sent))
-	l.sent, l.unsent = sent, max(l.unsent-carried, 0)
-	inNode := elapsed * time.Duration(max(l.unsent-l.latest, 0)) / time.Duration(max(carried, 1))
+	l.sent, l.unsent, l.carried = sent, l.unsent-carried, l.carried+carried
+	if l.unsent <= 0 || now.Sub(l.emptyAt) > recountAfter {
+		l.unsent, l.emptyAt = 0, now
+	}
+}
+
+// quicQueueing returns a measure of how long a message waits in this node and in the network.
+func (l *link) quicQueueing(elapsed time.Duration, now time.Time) time.Duration {
+	stats := l.quic.ConnectionStats()
+	l.count(stats, now)
+	inNode := elapsed * time.Duration(max(l.unsent-l.latest, 0)) / time.Duration(max(l.carried, 1))
+	l.carried = 0
 	return inNodeWeight*inNode + max(stats.LatestRTT-stats.MinRTT, 0)
 }
 
@@ -143,14 +172,12 @@ func (l *link) probed(took time.Duration) {
 
 // sample measures the link. unthinnable is whether thinned messages are still more than batches would be.
 func (l *link) sample(unthinnable bool, now time.Time) {
+	l.resume(now)
 	elapsed := now.Sub(l.sampledAt)
 	l.sampledAt = now
-	if elapsed > steadyFor { // the earlier measurements are too old to compare
-		l.late, l.unsent, l.excess, elapsed = 0, 0, 0, 0
-	}
 	queueing := l.probedQueueing(now)
 	if l.quic != nil {
-		queueing = l.quicQueueing(l.quic.ConnectionStats(), elapsed)
+		queueing = l.quicQueueing(elapsed, now)
 	}
 	l.judge(queueing, min(elapsed, sampleEvery), unthinnable, now)
 }
@@ -174,6 +201,7 @@ func (l *link) judge(queueing, elapsed time.Duration, unthinnable bool, now time
 type links struct {
 	network network.Network
 	byPeer  map[peer.ID]*link
+	holding map[peer.ID]*link // those whose outlet holds an RPC
 
 	all, thinned steadiness // of the messages for fast links, and of the small ones for slow links
 	sampledAt    time.Time
@@ -210,9 +238,44 @@ func (ls *links) handed(d *delivery, now time.Time) {
 	}
 	for _, p := range d.to {
 		if l := ls.of(p); l != nil {
-			l.handed(bytes)
+			l.handed(bytes, now)
 		}
 	}
+}
+
+// admit replaces the RPCs of a batch by those that pubsub may have now. These include held ones, also for other peers.
+func (ls *links) admit(rpcs map[peer.ID]*pubsub.RPC, now time.Time) {
+	for p, rpc := range rpcs {
+		l := ls.byPeer[p]
+		if l == nil || l.quic == nil {
+			continue
+		}
+		ls.holding[p] = l
+		if rpcs[p] = l.outlet.add(rpc, l.total, now); rpcs[p] == nil {
+			delete(rpcs, p)
+		}
+	}
+	for p, l := range ls.holding {
+		if rpcs[p] != nil { // a batch has only one for each peer
+			continue
+		}
+		if rpc := l.outlet.release(ls.isCrowded(l, now), now); rpc != nil {
+			rpcs[p] = rpc
+			delete(ls.holding, p)
+		}
+	}
+}
+
+// isCrowded reports whether several RPCs for l wait in pubsub.
+func (ls *links) isCrowded(l *link, now time.Time) bool {
+	if !l.outlet.isCrowded(l.total - int64(l.unsent)) { // a new count could only lower unsent
+		return false
+	}
+	if l.count(l.quic.ConnectionStats(), now); !l.outlet.isCrowded(l.total - int64(l.unsent)) {
+		return false
+	}
+	conns := ls.network.ConnsToPeer(l.conn.RemotePeer())
+	return len(conns) == 1 && conns[0] == l.conn // pubsub might use any other
 }
 
 // of returns the link to p, or nil if there is no connection that pubsub uses.
@@ -241,7 +304,6 @@ func (ls *links) sample(now time.Time) (probes []*link) {
 			steady = unthinnable
 		}
 		if !steady {
-			l.unsent = 0
 			continue
 		}
 		if l.sample(unthinnable, now); l.wantsProbe() {
@@ -257,7 +319,9 @@ func (ls *links) sample(now time.Time) (probes []*link) {
 
 // prune forgets the connections that have ended, the sources that have paused, and a need for batches that is over.
 func (ls *links) prune(now time.Time) {
-	maps.DeleteFunc(ls.byPeer, func(_ peer.ID, l *link) bool { return l.conn.IsClosed() })
+	hasEnded := func(_ peer.ID, l *link) bool { return l.conn.IsClosed() }
+	maps.DeleteFunc(ls.byPeer, hasEnded)
+	maps.DeleteFunc(ls.holding, hasEnded)
 	ls.all.prune(now)
 	ls.thinned.prune(now)
 	needed := false

@@ -1,0 +1,71 @@
+package edge
+
+import (
+	"testing"
+	"time"
+
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/peerstreams"
+)
+
+// stalledOutlet is an outlet whose connection sends nothing.
+type stalledOutlet struct {
+	outlet
+	total  int64
+	passed []*pubsub.RPC
+}
+
+func (o *stalledOutlet) offer(m *pubsubpb.Message, now time.Time) {
+	o.total += int64(proto.Size(m))
+	rpc := new(pubsub.RPC)
+	rpc.Publish = append(rpc.Publish, m)
+	if full := o.add(rpc, o.total, now); full != nil {
+		o.passed = append(o.passed, full)
+	}
+	o.recheck(now)
+}
+
+func (o *stalledOutlet) recheck(now time.Time) {
+	if o.held == nil {
+		return
+	}
+	if rpc := o.release(o.isCrowded(0), now); rpc != nil {
+		o.passed = append(o.passed, rpc)
+	}
+}
+
+func TestMessagesShareRPCsOnlyBehindUnsentOnes(t *testing.T) {
+	var o stalledOutlet
+	for range crowdedFrom + 2*maxBatch + 1 {
+		o.offer(&pubsubpb.Message{Data: []byte{1}}, epoch)
+	}
+	require.Len(t, o.passed, crowdedFrom+2)
+	require.Len(t, o.passed[crowdedFrom-1].Publish, 1)
+	require.Len(t, o.passed[crowdedFrom].Publish, maxBatch)
+	require.False(t, o.isCrowded(o.total))
+}
+
+func TestOutletPassesEveryMessageInOrderAndWithinTheLimits(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var o stalledOutlet
+		var offered, passed []*pubsubpb.Message
+		for _, size := range rapid.SliceOfN(rapid.SampledFrom([]int{1, 1000, 30_000, 57_000}), 0, 60).Draw(t, "sizes") {
+			offered = append(offered, &pubsubpb.Message{Data: make([]byte, size)})
+			o.offer(offered[len(offered)-1], epoch)
+		}
+		o.recheck(epoch.Add(maxHeld))
+		for _, rpc := range o.passed {
+			require.LessOrEqual(t, proto.Size(&rpc.RPC), peerstreams.MaxSent)
+			passed = append(passed, rpc.Publish...)
+		}
+		require.Len(t, passed, len(offered))
+		for i := range offered {
+			require.Same(t, offered[i], passed[i])
+		}
+	})
+}
