@@ -67,3 +67,14 @@ func TestStartOfAFastFeedFitsIntoTheDefaultQueueOfPubsub(t *testing.T) {
 		require.Zero(t, r.lost)
 	})
 }
+
+func TestSlowSubscriberKeepsUpWithAWriterOnManyTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSteadyFeed(t, byReplica, steadyLoad{perSecond: 100, bytes: 16, topics: 16})
+		slow, fast := f.addReceiver(plain, 256), f.addReceiver(plain, 0)
+		f.write(time.Second)
+		require.Zero(t, slow.lost)
+		require.Less(t, slow.median, 60*time.Millisecond)
+		require.Less(t, fast.median, steadyLatency+transmission)
+	})
+}

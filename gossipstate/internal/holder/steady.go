@@ -45,12 +45,18 @@ func (h *Holder) offerSteadyRate(now time.Time) {
 
 func (h *Holder) steadyRateFillsLink(tt *Topic, now time.Time) bool {
 	switch {
-	case !tt.Pacer.HasSteadyWriter(now), !h.acceptsSteadyRate(tt):
+	case !h.acceptsSteadyRate(tt), tt.Tree.LongestQueueing(now) <= policy.RoomyDelay:
 		return false
 	case h.Meter.ShortOfCPU(now): // that explains late acknowledgements, and the parent of this node sees it too
 		return false
+	case tt.Pacer.HasSteadyWriter(now):
+		return true
 	}
-	return tt.Tree.LongestQueueing(now) > policy.RoomyDelay
+	var pacers []*policy.Pacer
+	for _, topic := range h.UserTopics() {
+		pacers = append(pacers, topic.Pacer)
+	}
+	return h.sharing.IsExceeded(pacers, now)
 }
 
 func (v *View) advertisesSteadyRate(member wire.ID) bool {
@@ -68,8 +74,9 @@ type steadyHolders struct {
 	seq     uint64
 	members int
 
-	steady  bool // all have limits.Steady
-	current bool // all have limits.Current, and so know policy.Admission.AnySize
+	steady    bool // all have limits.Steady
+	withdrawn bool // one with limits.Current lacks it, and so has a slow link
+	current   bool // all have limits.Current, and so know policy.Admission.AnySize
 }
 
 func (h *Holder) acceptsSteadyRate(tt *Topic) bool { return h.steadyHolders(tt).steady }
@@ -85,13 +92,21 @@ func (h *Holder) steadyHolders(tt *Topic) steadyHolders {
 			continue
 		}
 		advertised := h.Described(item.Owner, limits.Key)
-		s.steady = s.steady && limits.HasFeature(advertised, limits.Steady)
-		s.current = s.current && limits.HasFeature(advertised, limits.Current)
-		if !s.steady { // current then does not matter
+		steady, current := limits.HasFeature(advertised, limits.Steady), limits.HasFeature(advertised, limits.Current)
+		s.steady, s.current = s.steady && steady, s.current && current
+		if s.withdrawn = current && !steady; s.withdrawn { // current then does not matter
 			break
 		}
 	}
 	return *s
+}
+
+// awaitsCommits reports whether this node's unpublished changes on tt must wait to share a message with later ones.
+func (h *Holder) awaitsCommits(tt *Topic, now time.Time) bool {
+	if !h.pushes(tt) || len(tt.outbox.full) > 0 {
+		return false
+	}
+	return h.steadyHolders(tt).withdrawn && h.sharing.Delays(&tt.outbox.batch, now)
 }
 
 // windowAfter returns the batching window after this node's message with the update u. small is that after a small one.

@@ -22,6 +22,7 @@ import (
 type View struct {
 	postponed   postponed
 	steadyOffer steadyOffer
+	sharing     policy.Sharing
 
 	cfg  Config
 	Self gossipstate.ID

@@ -11,6 +11,8 @@ import (
 
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
@@ -27,9 +29,10 @@ const (
 
 // delivery is a message for some peers.
 type delivery struct {
-	message *pubsubpb.Message
-	to      []peer.ID
-	thinned bool // the peers are on slow links
+	message  *pubsubpb.Message
+	to       []peer.ID
+	thinned  bool         // the peers are on slow links
+	versions wire.Version // how many the message has; set only if thinned
 }
 
 func (d *delivery) author() peer.ID { return peer.ID(d.message.From) }

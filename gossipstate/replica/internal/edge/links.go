@@ -46,7 +46,9 @@ const (
 	slowFor = 5 * time.Minute
 
 	// A source is steady while its messages are steadyLead ahead of one in each steadyGap, which batches never are.
+	// sharedGap replaces steadyGap for the messages of one author on all topics.
 	steadyGap  = policy.PublishEvery * 4 / 5
+	sharedGap  = time.Second / policy.SharedRate * 4 / 5
 	steadyLead = 3 * steadyGap
 	steadyFor  = time.Second
 )
@@ -57,7 +59,7 @@ type steadiness struct {
 	until  time.Time
 }
 
-func (s *steadiness) note(from source, now time.Time) {
+func (s *steadiness) note(from source, gap time.Duration, now time.Time) {
 	if s.paidAt == nil {
 		s.paidAt = map[source]time.Time{}
 	}
@@ -65,7 +67,7 @@ func (s *steadiness) note(from source, now time.Time) {
 	if lead >= steadyLead {
 		s.until = now.Add(steadyFor)
 	}
-	s.paidAt[from] = now.Add(min(lead, steadyLead) + steadyGap)
+	s.paidAt[from] = now.Add(min(lead, steadyLead) + gap)
 }
 
 func (s *steadiness) lasts(now time.Time) bool { return now.Before(s.until) }
@@ -203,7 +205,7 @@ type links struct {
 	byPeer  map[peer.ID]*link
 	holding map[peer.ID]*link // those whose outlet holds an RPC
 
-	all, thinned steadiness // of the messages for fast links, and of the small ones for slow links
+	all, thinned steadiness // of all messages, and of those for slow links that batches would shrink
 	sampledAt    time.Time
 	needBatches  atomic.Bool // some subscriber does; unlike the rest, it may be read at any time
 }
@@ -227,13 +229,15 @@ func (ls *links) split(peers []peer.ID, now time.Time) (fast, slow []peer.ID) {
 // handed records that d is leaving.
 func (ls *links) handed(d *delivery, now time.Time) {
 	bytes := proto.Size(d.message)
-	switch {
-	case !d.thinned:
-		ls.all.note(d.source(), now)
-	case bytes < policy.SteadyBytes: // batches of larger ones would save little, and might not fit into a message
-		ls.thinned.note(d.source(), now)
+	onAnyTopic := source{author: d.author()}
+	ls.all.note(onAnyTopic, steadyGap, now)
+	if d.thinned && bytes < policy.SteadyBytes { // batches of larger ones would save little, and might not fit into a message
+		ls.thinned.note(d.source(), steadyGap, now)
+		if d.versions < policy.FullBatch {
+			ls.thinned.note(onAnyTopic, sharedGap, now)
+		}
 	}
-	if !ls.all.lasts(now) && !ls.thinned.lasts(now) {
+	if !ls.all.lasts(now) {
 		return
 	}
 	for _, p := range d.to {

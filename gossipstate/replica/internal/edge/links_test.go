@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/testnet/quicnet"
 )
 
@@ -104,5 +105,18 @@ func TestOnlySmallMessagesForSlowLinksCallForBatches(t *testing.T) {
 			ls.handed(d, epoch)
 		}
 		require.Equal(t, want, ls.thinned.lasts(epoch), size)
+	}
+}
+
+func TestOnlySingleChangesOnManyTopicsCallForBatches(t *testing.T) {
+	for versions, want := range map[wire.Version]bool{1: true, policy.FullBatch: false} {
+		var ls links
+		now := epoch
+		for i := range 100 {
+			d := deliveryOf(i%16, 0)
+			d.thinned, d.versions, now = true, versions, now.Add(10*time.Millisecond)
+			ls.handed(d, now)
+		}
+		require.Equal(t, want, ls.thinned.lasts(now), versions)
 	}
 }
