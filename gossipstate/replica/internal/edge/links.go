@@ -247,27 +247,28 @@ func (ls *links) handed(d *delivery, now time.Time) {
 	}
 }
 
-// admit replaces the RPCs of a batch by those that pubsub may have now. These include held ones, also for other peers.
-func (ls *links) admit(rpcs map[peer.ID]*pubsub.RPC, now time.Time) {
+// admit replaces the RPCs of a batch by those that pubsub may have now, at most one for each peer. These include held ones, also for
+// other peers. It reports whether more may be ready.
+func (ls *links) admit(rpcs map[peer.ID]*pubsub.RPC, now time.Time) (more bool) {
 	for p, rpc := range rpcs {
-		l := ls.byPeer[p]
-		if l == nil || l.quic == nil {
-			continue
-		}
-		ls.holding[p] = l
-		if rpcs[p] = l.outlet.add(rpc, l.total, now); rpcs[p] == nil {
+		if l := ls.byPeer[p]; l != nil && l.quic != nil {
+			l.outlet.add(rpc, l.total, now)
+			ls.holding[p] = l
 			delete(rpcs, p)
 		}
 	}
 	for p, l := range ls.holding {
-		if rpcs[p] != nil { // a batch has only one for each peer
+		rpc := l.outlet.release(ls.isCrowded(l, now), now)
+		if rpc == nil {
 			continue
 		}
-		if rpc := l.outlet.release(ls.isCrowded(l, now), now); rpc != nil {
-			rpcs[p] = rpc
+		if rpcs[p] = rpc; len(l.outlet.held) == 0 {
 			delete(ls.holding, p)
+		} else {
+			more = true
 		}
 	}
+	return more
 }
 
 // isCrowded reports whether several RPCs for l wait in pubsub.

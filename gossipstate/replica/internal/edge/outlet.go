@@ -1,12 +1,15 @@
 // This file keeps pubsub's queue for a subscriber from overflowing.
 //
 // By default that queue holds 32 RPCs of any size, and pubsub drops further ones. It fills while a connection is in slow start, and
-// until a slow link has been noticed. So while several RPCs wait there, further messages gather here and share one RPC. They would
-// have waited in the queue anyway.
+// until a slow link has been noticed. So while several RPCs wait there, further ones wait here.
+//
+// They are merged only if they have waited long. After a lost packet, a subscriber gets many RPCs at once, and large ones would
+// then overflow its queue for validation.
 
 package edge
 
 import (
+	"slices"
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
@@ -17,38 +20,48 @@ import (
 
 // All are guesses.
 const (
-	// crowdedFrom is the number of unsent RPCs from which messages gather.
-	crowdedFrom = 8
-	// A gathered RPC leaves within recheckEvery once there are fewer. It leaves after maxHeld in any case, since their number is an estimate.
+	// crowdedFrom is the number of unsent RPCs from which further ones are held.
+	crowdedFrom = 12
+	// A held RPC leaves within recheckEvery once there are fewer. It leaves after maxHeld in any case, since their number is an estimate.
 	recheckEvery = 5 * time.Millisecond
-	maxHeld      = 250 * time.Millisecond
+	maxHeld      = 500 * time.Millisecond
 )
 
 // outlet passes the RPCs for one subscriber to pubsub, in order. It counts in bytes of the messages for that subscriber, from the first.
 type outlet struct {
-	ends   [crowdedFrom]int64 // where each of the latest RPCs ends
+	ends   [crowdedFrom]int64 // where each of the latest RPCs that have left ends
 	oldest int                // index in ends
+	held   []heldRPC          // oldest first
+}
 
-	held    *pubsub.RPC // nil if there is none
-	heldEnd int64
-	heldAt  time.Time
+type heldRPC struct {
+	rpc   *pubsub.RPC
+	end   int64
+	since time.Time
 }
 
 // isCrowded reports whether crowdedFrom RPCs are unsent, if the connection has sent that many bytes.
 func (o *outlet) isCrowded(sent int64) bool { return sent < o.ends[o.oldest] }
 
-// add takes an RPC that ends at end. If that does not fit into the held one, it returns the held one, which must leave now.
-func (o *outlet) add(rpc *pubsub.RPC, end int64, now time.Time) (full *pubsub.RPC) {
-	if o.held != nil && !canShare(o.held, rpc) {
-		full = o.flush()
+// add takes an RPC that ends at end.
+func (o *outlet) add(rpc *pubsub.RPC, end int64, now time.Time) {
+	o.held = append(o.held, heldRPC{rpc, end, now})
+}
+
+// release returns the next RPC, or nil if it must wait. The outlet must hold one.
+func (o *outlet) release(crowded bool, now time.Time) *pubsub.RPC {
+	overdue := now.Sub(o.held[0].since) >= maxHeld
+	if crowded && !overdue {
+		return nil
 	}
-	if o.held == nil {
-		o.held, o.heldAt = rpc, now
-	} else {
-		o.held.Publish = append(o.held.Publish, rpc.Publish...)
+	rpc, taken := o.held[0].rpc, 1
+	for overdue && taken < len(o.held) && canShare(rpc, o.held[taken].rpc) {
+		rpc.Publish = append(rpc.Publish, o.held[taken].rpc.Publish...)
+		taken++
 	}
-	o.heldEnd = end
-	return full
+	o.ends[o.oldest], o.oldest = o.held[taken-1].end, (o.oldest+1)%crowdedFrom
+	o.held = slices.Delete(o.held, 0, taken)
+	return rpc
 }
 
 // canShare reports whether a subscriber accepts the messages of a and b in one RPC.
@@ -57,18 +70,4 @@ func canShare(a, b *pubsub.RPC) bool {
 		return false
 	}
 	return proto.Size(&a.RPC)+proto.Size(&b.RPC) <= peerstreams.MaxSent
-}
-
-// release returns the held RPC, or nil if it should gather further messages.
-func (o *outlet) release(crowded bool, now time.Time) *pubsub.RPC {
-	if crowded && now.Sub(o.heldAt) < maxHeld {
-		return nil
-	}
-	return o.flush()
-}
-
-func (o *outlet) flush() *pubsub.RPC {
-	rpc := o.held
-	o.held, o.ends[o.oldest], o.oldest = nil, o.heldEnd, (o.oldest+1)%crowdedFrom
-	return rpc
 }

@@ -24,30 +24,29 @@ func (o *stalledOutlet) offer(m *pubsubpb.Message, now time.Time) {
 	o.total += int64(proto.Size(m))
 	rpc := new(pubsub.RPC)
 	rpc.Publish = append(rpc.Publish, m)
-	if full := o.add(rpc, o.total, now); full != nil {
-		o.passed = append(o.passed, full)
-	}
+	o.add(rpc, o.total, now)
 	o.recheck(now)
 }
 
 func (o *stalledOutlet) recheck(now time.Time) {
-	if o.held == nil {
-		return
-	}
-	if rpc := o.release(o.isCrowded(0), now); rpc != nil {
+	for len(o.held) > 0 {
+		rpc := o.release(o.isCrowded(0), now)
+		if rpc == nil {
+			return
+		}
 		o.passed = append(o.passed, rpc)
 	}
 }
 
-func TestMessagesShareRPCsOnlyBehindUnsentOnes(t *testing.T) {
+func TestRPCsWaitBehindUnsentOnesAndAreMergedOnlyWhenOverdue(t *testing.T) {
 	var o stalledOutlet
-	for range crowdedFrom + 2*maxBatch + 1 {
+	for range crowdedFrom + 2*maxBatch {
 		o.offer(&pubsubpb.Message{Data: []byte{1}}, epoch)
 	}
-	require.Len(t, o.passed, crowdedFrom+2)
-	require.Len(t, o.passed[crowdedFrom-1].Publish, 1)
-	require.Len(t, o.passed[crowdedFrom].Publish, maxBatch)
+	require.Len(t, o.passed, crowdedFrom)
 	require.False(t, o.isCrowded(o.total))
+	require.Len(t, o.release(false, epoch).Publish, 1)
+	require.Len(t, o.release(true, epoch.Add(maxHeld)).Publish, maxBatch)
 }
 
 func TestOutletPassesEveryMessageInOrderAndWithinTheLimits(t *testing.T) {
