@@ -237,11 +237,13 @@ func (ls *links) handed(d *delivery, now time.Time) {
 			ls.thinned.note(onAnyTopic, sharedGap, now)
 		}
 	}
-	if !ls.all.lasts(now) {
-		return
-	}
+	steady := ls.all.lasts(now)
 	for _, p := range d.to {
-		if l := ls.of(p); l != nil {
+		l := ls.byPeer[p] // a known link may have a backlog of batches too
+		if l == nil && steady {
+			l = ls.connect(p)
+		}
+		if l != nil {
 			l.handed(bytes, now)
 		}
 	}
@@ -283,11 +285,8 @@ func (ls *links) isCrowded(l *link, now time.Time) bool {
 	return len(conns) == 1 && conns[0] == l.conn // pubsub might use any other
 }
 
-// of returns the link to p, or nil if there is no connection that pubsub uses.
-func (ls *links) of(p peer.ID) *link {
-	if l := ls.byPeer[p]; l != nil {
-		return l
-	}
+// connect adds the link to p. It returns nil if there is no connection that pubsub uses.
+func (ls *links) connect(p peer.ID) *link {
 	for _, c := range ls.network.ConnsToPeer(p) {
 		if !c.Stat().Limited {
 			ls.byPeer[p] = newLink(c)
