@@ -130,7 +130,8 @@ func (l *link) resume(now time.Time) {
 // count brings unsent up to date.
 func (l *link) count(stats quic.ConnectionStats, now time.Time) {
 	sent := stats.BytesSent - min(stats.BytesLost+packetOverhead*stats.PacketsSent, stats.BytesSent)
-	carried := int(sent - min(l.sent, sent))
+	sent = max(sent, l.sent) // it falls after a loss, so that the retransmission does not count again
+	carried := int(sent - l.sent)
 	l.sent, l.unsent, l.carried = sent, l.unsent-carried, l.carried+carried
 	if l.unsent <= 0 || now.Sub(l.emptyAt) > recountAfter {
 		l.unsent, l.emptyAt = 0, now

@@ -20,8 +20,9 @@ import (
 
 // All are guesses.
 const (
-	// crowdedFrom is the number of unsent RPCs from which further ones are held.
-	crowdedFrom = 12
+	// crowdedFrom is the number of unsent RPCs from which further ones are held. It leaves room for the IDONTWANT that pubsub queues
+	// for its mesh whenever it signs a message of 1 KiB or more.
+	crowdedFrom = 6
 	// A held RPC leaves within recheckEvery once there are fewer. It leaves after maxHeld in any case, since their number is an estimate.
 	recheckEvery = 5 * time.Millisecond
 	maxHeld      = 500 * time.Millisecond
