@@ -14,9 +14,9 @@ import (
 
 const (
 	// SharedRate is the number of messages a second up to which no change waits for others. Their digests and signatures take about
-	// two thirds of a link of 256 kbit/s (measured).
+	// two thirds of a link of 256 kbit/s.
 	SharedRate = 60
-	// FullBatch is the number of commits in a message that does not wait for more. The other waits are guesses too.
+	// FullBatch is the number of commits in a message that does not wait for more. It and the times below are guesses.
 	FullBatch = 3
 	// BatchRecheck is how often a waiting batch is examined.
 	BatchRecheck = 10 * time.Millisecond
