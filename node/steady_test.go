@@ -58,3 +58,23 @@ func TestPlainSubscriberGetsEachOfManyLargeValues(t *testing.T) {
 		}
 	})
 }
+
+func TestStartOfAFastFeedFitsIntoTheDefaultQueueOfPubsub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSteadyFeed(t, byReplica, steadyLoad{perSecond: 1000, bytes: 16, topics: 1})
+		r := f.addReceiver(plain, 2000)
+		f.write(0)
+		require.Zero(t, r.lost)
+	})
+}
+
+func TestSlowSubscriberKeepsUpWithAWriterOnManyTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startSteadyFeed(t, byReplica, steadyLoad{perSecond: 100, bytes: 16, topics: 16})
+		slow, fast := f.addReceiver(plain, 256), f.addReceiver(plain, 0)
+		f.write(time.Second)
+		require.Zero(t, slow.lost)
+		require.Less(t, slow.median, 60*time.Millisecond)
+		require.Less(t, fast.median, steadyLatency+transmission)
+	})
+}
