@@ -76,8 +76,8 @@ type Syncs struct {
 	lastStart time.Time // of the newest outbound sync or, before the first, of the first inbound session
 
 	foundNothing bool // the latest outbound sync was complete, and has brought nothing
-	succeeded bool
-	caughtUp  time.Time
+	succeeded    bool
+	caughtUp     time.Time
 
 	lastPeriodic, nextPeriodic time.Time
 }

@@ -68,7 +68,7 @@ schemas.cursor = {
   1: ['generation', 'fixed64'], 2: ['previous', 'uint64'], 3: ['floor', 'uint64'], 4: ['version', 'uint64'], 5: ['key', 'bytes'],
   6: ['newest', 'uint64'],
 }
-schemas.want = { ...schemas.item, 4: ['staged', schemas.cursor], 5: ['beat', 'uint32'] }
+schemas.want = { ...schemas.item, 4: ['staged', schemas.cursor], 5: ['beat', 'uint32'], 6: ['root', 'fixed64'] }
 schemas.beat = { 1: ['anchor', 'fixed32'], 2: ['index', 'uint32'], 3: ['preimage', 'bytes'] }
 schemas.frame = {
   1: ['hello', schemas.hello],
