@@ -285,7 +285,7 @@ type MembershipConfig struct {
 
 // GossipConfig is the section [gossip].
 type GossipConfig struct {
-	// MeshSize is gossipsub's D: the number of peers to which a rumor is forwarded. It applies to the topic members and to peers
+	// MeshSize is gossipsub's D: the number of peers to which a rumor is forwarded. It applies only to peers
 	// outside the push trees; other changes travel along those trees. The default is that of gossipsub v1.1. Each increment costs one
 	// more copy of every such rumor; in small networks it adds robustness, not speed.
 	MeshSize int `toml:"mesh_size" range:"2 to 12" default:"6" help:"size of the gossipsub mesh, for the topic members and for peers outside the push trees"`
