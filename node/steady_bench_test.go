@@ -10,6 +10,9 @@ import (
 
 var steadySpan = flag.Duration("steady", 0, "time for which each cell of TestSteadyFeedBesideGossipsub measures delays")
 
+// steadySamples is the least number of delays in a cell. A short run would not show that a link is too slow for gossipsub too.
+const steadySamples = 300
+
 // steadyColumns are the servers and receivers of a row. The first is the one to match.
 var steadyColumns = []struct{ name, server, receiver string }{
 	{"gossipsub", plain, plain},
@@ -65,7 +68,7 @@ func printSteadyRow(t *testing.T, load steadyLoad, kbits int) {
 				synctest.Test(t, func(t *testing.T) {
 					f := startSteadyFeed(t, column.server, load)
 					r = f.addReceiver(column.receiver, kbits)
-					f.write(*steadySpan)
+					f.write(max(*steadySpan, steadySamples*time.Second/time.Duration(load.perSecond)))
 				})
 			})
 		}

@@ -78,3 +78,18 @@ func TestSlowSubscriberKeepsUpWithAWriterOnManyTopics(t *testing.T) {
 		require.Less(t, fast.median, steadyLatency+transmission)
 	})
 }
+
+func TestSyncsDoNotRepeatTheMessagesThatFillALink(t *testing.T) {
+	const crossing = 1200 * time.Millisecond // for one value; a second copy would add a second to all later ones
+	for kind, topics := range map[string]int{follower: 16, memberNode: 16, readingNode: 1} {
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := startSteadyFeed(t, byNode, steadyLoad{perSecond: 1, bytes: 30_000, topics: topics})
+				r := f.addReceiver(kind, 256)
+				f.write(20 * time.Second)
+				require.Zero(t, r.lost)
+				require.Less(t, r.median, crossing)
+			})
+		})
+	}
+}

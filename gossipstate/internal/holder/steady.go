@@ -94,9 +94,7 @@ func (h *Holder) steadyHolders(tt *Topic) steadyHolders {
 		advertised := h.Described(item.Owner, limits.Key)
 		steady, current := limits.HasFeature(advertised, limits.Steady), limits.HasFeature(advertised, limits.Current)
 		s.steady, s.current = s.steady && steady, s.current && current
-		if s.withdrawn = current && !steady; s.withdrawn { // current then does not matter
-			break
-		}
+		s.withdrawn = s.withdrawn || current && !steady
 	}
 	return *s
 }
@@ -124,8 +122,14 @@ func (h *Holder) windowAfter(tt *Topic, u *wire.Update, small time.Duration) tim
 
 // window returns the batching window of this node's small messages on tt.
 func (h *Holder) window(tt *Topic, now time.Time) time.Duration {
-	if !h.pushes(tt) || h.Survey.IsLeaf(now) || !h.acceptsSteadyRate(tt) {
+	if !h.pushes(tt) || h.Survey.IsLeaf(now) {
 		return policy.PublishEvery
 	}
-	return tt.Pacer.Window(tt.Tree.Queueing(now), tt.Tree.Lateness(now), now)
+	switch holders := h.steadyHolders(tt); {
+	case holders.steady:
+		return tt.Pacer.Window(tt.Tree.Queueing(now), tt.Tree.Lateness(now), now)
+	case holders.withdrawn && holders.current:
+		return max(tt.outbox.batch.FillTime(), tt.Pacer.LeastWindow(now))
+	}
+	return policy.PublishEvery
 }

@@ -129,6 +129,9 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 		if want.Owner == h.Self && h.giveUp(h.topics[topic], h.env.Now()) != nil {
 			continue // the failed commit has been reported, and the peer will ask again
 		}
+		if once && s.hasSentAsMessages(h.topics[topic], want) {
+			continue
+		}
 		d, signed, held := state.Digest(want.Owner)
 		if s.Poll && !policy.AnswersPoll(&d, want) {
 			continue

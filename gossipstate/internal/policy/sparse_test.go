@@ -32,7 +32,7 @@ func writeInTurn(topics int, every time.Duration, bytes int) (rate int, waits []
 					waits = append(waits, at-commit)
 				}
 			}
-			sharing.Sent(now)
+			sharing.Sent(batches[topic].Bytes, now)
 			batches[topic].Clear()
 			written[topic] = nil
 		}
@@ -60,5 +60,26 @@ func TestChangesDoNotWaitWithoutAGain(t *testing.T) {
 	} {
 		_, waits := writeInTurn(c.topics, c.every, c.bytes)
 		require.Zero(t, slices.Max(waits), name)
+	}
+}
+
+func TestLargerValuesShareMessagesAtALowerRate(t *testing.T) {
+	rate, waits := writeInTurn(1, 33*time.Millisecond, 1000)
+	require.InDelta(t, 30/FullBatch, rate, 1)
+	require.Less(t, slices.Max(waits), longBatch)
+}
+
+func TestABatchingWindowEndsOnceAMessageIsLarge(t *testing.T) {
+	for bytes, want := range map[int]time.Duration{16: PublishEvery, 1024: 20 * time.Millisecond} {
+		var b Batch
+		now := time.Unix(1_800_000_000, 0)
+		for range 2 {
+			b.Clear()
+			for range 4 {
+				now = now.Add(5 * time.Millisecond)
+				b.Add(bytes, now)
+			}
+		}
+		require.Equal(t, want, b.FillTime())
 	}
 }

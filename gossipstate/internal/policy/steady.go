@@ -69,9 +69,17 @@ func (p *Pacer) Window(queueing, late time.Duration, now time.Time) time.Duratio
 		p.crowding.Note(minCrowded, now)
 	}
 	switch {
-	case p.meter.Lag(now) > 0, p.crowding.Lasts(now):
+	case p.crowding.Lasts(now):
 		return PublishEvery
 	case late > RoomyDelay: // the average follows too late to keep a queue short
+		return PublishEvery
+	}
+	return p.LeastWindow(now)
+}
+
+// LeastWindow is like Window, for links that have room.
+func (p *Pacer) LeastWindow(now time.Time) time.Duration {
+	if p.meter.Lag(now) > 0 {
 		return PublishEvery
 	}
 	leftByOthers := topicRate - p.messages.add(0, now)
