@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -50,27 +49,13 @@ func (h *Holder) ApplyPostponed() {
 	h.postponed = postponed{}
 }
 
-// forwardDuringCommit is ReceivePush during AwaitDisk.
-func (h *Holder) forwardDuringCommit(tt *Topic, v *wire.Verified, signed *wire.PushMessage, from wire.ID, now time.Time) (taken bool) {
-	u := v.Update()
-	d := &u.Digest
-	held, _, _ := tt.State.Digest(d.Owner)
-	switch seen, pushed := tt.Tree.Seen(d); {
-	case pushed && h.isRoutine(tt, u, &held):
-		tt.Tree.Redundant(from, wire.PushVersion{Owner: d.Owner.Short(), Version: d.Version})
-		return false
-	case seen, !h.isRoutine(tt, u, &held):
-		h.postponed.add(v, func(now time.Time) { h.ReceivePush(tt, v, signed, from, now) })
-		return false
-	case !h.allowMessage(tt, u, true, now):
-		h.count(countDropped, "over_rate")
+// mayPassDuringCommit reports whether the pushed update u can be handled during AwaitDisk, without a change of any copy.
+func (h *Holder) mayPassDuringCommit(tt *Topic, u *wire.Update) bool {
+	if seen, pushed := tt.Tree.Seen(&u.Digest); seen && !pushed { // it has arrived as a rumor, whose fate is not recorded
 		return false
 	}
-	h.applyLater(tt, v, from)
-	m := tree.Message{Owner: d.Owner, From: from, Signed: signed, Early: v}
-	tt.Tree.Take(m, u, tree.Arrival{Pushed: true, Held: held.Version}, now)
-	h.deliver(tt, now)
-	return true
+	held, _, _ := tt.State.Digest(u.Digest.Owner)
+	return h.isRoutine(tt, u, &held)
 }
 
 // isRoutine reports whether u is a newer version of a copy that this node has admitted, and no rule keeps it from being forwarded.

@@ -11,79 +11,98 @@ import (
 )
 
 // job holds all that has been published about one job. Workers' keys may arrive before its definition.
+//
+// A job is defined while its submitter publishes the definition. Afterwards it has ended, and the Board keeps its last progress for
+// display. Each field named epoch holds the Board's epoch when that key was last seen, so that EndSnapshot can find the keys that a
+// new snapshot lacks.
 type job struct {
 	id      nonce.JobID
-	contact *nonce.Contact // of the Board
-	defined bool
-	epoch   uint64         // of the definition
-	first   time.Time      // when the definition came; zero: never
-	ended   nonce.State    // what it was when the definition went; 0 while defined
-	frozen  nonce.Progress // the rest of what it was then
-	hidden  bool           // it was withdrawn and removed; see Board.Hidden
+	contact *nonce.Contact // shared with the Board
 
-	submitter  nonce.ID
-	def        nonce.Job
-	definition []byte // def as published
-	problem    nonce.Problem
-	cells      nonce.Cells
-
-	agreed       agreement     // of an exec job; see agree
+	// The definition, and what follows from it.
+	defined      bool
+	epoch        uint64
+	first        time.Time // when the definition arrived, or the job began again; workers get some time from then to join
+	submitter    nonce.ID
+	def          nonce.Job
+	definition   []byte // def as published
+	problem      nonce.Problem
 	shareProblem nonce.Problem // nil unless the job needs shares
+	cells        nonce.Cells
 
+	// What remains after the definition has gone.
+	ended         nonce.State    // the final state; 0 while the job is defined
+	frozen        nonce.Progress // the progress at that moment
+	frozenOutputs []nonce.Output // the outputs that frozen omits; see view.withoutResults
+	hidden        bool           // the user has removed the job; see Board.Hidden
+
+	// The workers' records, and their totals. The method tally brings the totals up to date.
 	workers  map[nonce.ID]*record // nil if empty
-	changed  bool                 // reported, done and claimed are out of date; see tally
-	shrunk   bool                 // reported has cells that some worker took back
-	reported RangeSet             // union of the workers' done cells and the saved ones
+	changed  bool                 // reported, done and claimed are out of date
+	shrunk   bool                 // a worker has taken cells back, so reported must be built again
+	reported RangeSet             // the cells that some worker has reported as done, and the saved ones
 	done     RangeSet             // the reported cells that count; see counted
-	claimed  uint64               // reported nonces, summed over workers: what is above the union was done twice
-	hits     int                  // verified results, summed over workers
-	end      End                  // the submitter's end record, if it is valid; see keep
-	outcome  outcome              // the outcome record that counts; see chooseOutcome
+	claimed  uint64               // the sum of the workers' reported nonces; a nonce that two have searched counts twice
+	hits     int                  // the sum of the workers' verified results
 
-	saved     savedProgress // of a search; see collectSaved
-	onlySaved uint64        // nonces that are saved, and that no present worker has reported
+	// Records that outlast the workers.
+	end       End           // the submitter's end record, if it is valid; see keep
+	outcome   outcome       // the outcome record that counts; see chooseOutcome
+	saved     savedProgress // the progress of a search that was saved for departed workers; see collectSaved
+	onlySaved uint64        // the nonces in saved that no present worker has reported
 
-	// Of an exec job:
-	round         uint64         // see Board.Round
-	appended      bool           // a journal has runs that agreed lacks
-	items         []string       // see list
-	frozenOutputs []nonce.Output // what frozen lacks; see view.withoutResults
+	// Only for a job that runs a program.
+	agreed   agreement // the outputs on which the workers agree; see agree
+	appended bool      // a worker's journal has runs that agreed does not include yet
+	round    uint64    // see Board.Round
+	items    []string  // see list
 }
 
-// record holds what one worker, or the submitter, has published about one job.
+// record holds what one worker, or the submitter, has published about one job. Each part comes from a key of its own. As in job, an
+// epoch tells when that key was last seen.
 type record struct {
+	// The cells on which it is working.
 	hasLease   bool
 	lease      Lease
 	leaseEpoch uint64
-	segments   map[int]segment
-	done       RangeSet  // union of the segments that count
-	changed    time.Time // when they last changed, if done does not have it yet; else zero
+	moved      time.Time // when it last finished or leased further cells; see job.takesPart
+	started    time.Time // when it last began a cell
+
+	// The cells that it has finished, which it publishes in numbered segments.
+	segments map[int]segment
+	done     RangeSet  // the union of the segments that count
+	nonces   uint64    // in done
+	changed  time.Time // when the segments last changed; zero if done is up to date
+	shareTally
+
+	// Its results.
 	hasFound   bool
 	found      []nonce.Result // as claimed
 	foundEpoch uint64
-	verified   []nonce.Result
-	hasEnd     bool
-	end        End // as claimed; only the submitter's counts
-	endEpoch   uint64
-	moved      time.Time // when its done grew, or it leased more cells; see job.takesPart
-	started    time.Time // when it last took up a cell
-	nonces     uint64    // in done
-	shareTally
+	verified   []nonce.Result // those of found that this node has checked
 
+	// Whether it takes part.
 	hasStatus   bool
 	status      Status
 	statusEpoch uint64
-	waiver      []nonce.ID // nil if there is none; only the submitter's counts
-	waiverEpoch uint64
 
+	// Its outcome record, which it publishes in numbered pages.
 	pages   map[int]outcomePage
 	outcome outcome // assembled from pages
 
+	// Its runs of a program.
 	journal      journal
-	journalBytes int               // what its runs of this round take of Job.Room
-	failedRuns   uint64            // in this round
-	input        map[int]inputPage // only the submitter's counts
-	newInput     bool              // input has changed since it was last read
+	journalBytes int    // how much of Job.Room its runs of this round use
+	failedRuns   uint64 // in this round
+
+	// These count only in the submitter's record.
+	hasEnd      bool
+	end         End // as claimed
+	endEpoch    uint64
+	waiver      []nonce.ID // the workers whose cells count without shares; nil if there are none
+	waiverEpoch uint64
+	input       map[int]inputPage
+	newInput    bool // input has changed since it was last read
 }
 
 type segment struct {
