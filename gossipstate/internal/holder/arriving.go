@@ -19,6 +19,8 @@ func (s *Sync) hasSentAsMessages(tt *Topic, want wire.Want) bool {
 		return false
 	case s.link == nil || s.link.SyncedAt(tt).IsZero(): // the first sync on a connection must be complete
 		return false
+	case h.env.Limited(s.peer): // pushes use only a part of the relay's bytes, and the rest is dropped
+		return false
 	case tt.Phase != TopicJoined, h.Me.Status == wire.Leaving: // this node relies on the sync before it goes
 		return false
 	}
