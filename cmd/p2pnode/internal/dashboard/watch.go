@@ -38,6 +38,12 @@ type change struct {
 	Winner *entry `json:"winner,omitempty"` // for lost
 }
 
+// watching reports that the changes of a node are relayed from now on.
+type watching struct {
+	Node string  `json:"node"` // peer ID
+	At   float64 `json:"at"`
+}
+
 // agreement divides the live nodes into groups that hold the same state of the topic. All of them were asked between Began and At.
 type agreement struct {
 	Began  float64    `json:"began"`
@@ -46,7 +52,7 @@ type agreement struct {
 	Sample bool       `json:"sample"` // the groups hold only the node and its neighbours
 }
 
-// watchState sends a change event for each change on one node, and skipped when it leaves some out.
+// watchState sends a change event for each change on one node, watching when a watch has opened, and skipped when it leaves some out.
 func (f *feed) watchState(ctx context.Context, c *api.Client) {
 	for ctx.Err() == nil {
 		wait := rewatch
@@ -72,7 +78,10 @@ func (f *feed) relayChanges(ctx context.Context, c *api.Client, id string) (floo
 			return false
 		case e.Kind == api.EventGap || count > maxChanges:
 			return true
-		case e.Kind == api.EventSynced || records.IsKey(e.Value.Key): // a job's records would drown the other writes
+		case e.Kind == api.EventSynced:
+			f.send(ctx, "watching", watching{id, millis(now)})
+			continue
+		case records.IsKey(e.Value.Key): // a job's records would drown the other writes
 			continue
 		}
 		f.send(ctx, "change", changeOf(e, id, now))

@@ -1,8 +1,9 @@
 // What the page shows of conflicts, of nodes that are down, and of long lists.
 
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, Lab, network, press, shows, skip } from './helpers.js'
+import { eventually, Lab, network, press, shows, skip, untilWatching } from './helpers.js'
 
 describe('the dashboard', { skip }, () => {
   const lab = new Lab()
@@ -83,6 +84,20 @@ describe('the dashboard', { skip }, () => {
       assert.ok(Math.abs(drawn - listed) <= rounding, `${model}: ${drawn} s in the chart, and ${text} in the table`)
     }
     await other.close()
+  })
+
+  test('gives no time for a write that reaches a single node after it was cut off', async () => {
+    const single = await lab.dashboard('--api', `unix:${join(lab.dir, 'default', 'n3', 'api.sock')}`), other = await lab.open(single)
+    await untilWatching(lab, other, 'n3')
+    await lab.cli('testnet partition n3')
+    await lab.cli('--node n1 state set stranded yes')
+    await lab.cli('testnet heal')
+    await shows(other, '#write', /stranded.*3\/3/s)
+    assert.match(await other.innerText('#write dl'), /^nodes\s*3\/3\s*time\s*not measured$/)
+    assert.deepEqual(await other.locator('#graph .after').allTextContents(), ['wrote', 'received', 'received'])
+    assert.equal(await other.locator('#timeline .write', { hasText: 'stranded' }).count(), 0)
+    await other.close()
+    await single.stop()
   })
 
   test('shows that a write has lost a conflict, and to which', async () => {

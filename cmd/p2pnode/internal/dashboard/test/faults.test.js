@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, holdBack, Lab, press, shows, skip } from './helpers.js'
+import { eventually, holdBack, Lab, press, shows, skip, untilWatching } from './helpers.js'
 
 describe('a testnet with faults', { skip }, () => {
   const lab = new Lab()
@@ -43,6 +43,20 @@ describe('a testnet with faults', { skip }, () => {
   })
   afterEach(() => assert.deepEqual(lab.errors.splice(0), []))
   after(() => lab.stop())
+
+  test('gives a lower bound for the holders of a write that was made before a reload, and has lost', async () => {
+    await lab.cli('testnet partition n1 n2 / n3 n4')
+    for (const name of ['n1', 'n3']) await lab.cli(`--node ${name} state set tie from-${name} --wait 1`)
+    await page.reload()
+    await shows(page, '#agreement', '2/4 agree')
+    for (const name of ['n1', 'n3']) await untilWatching(lab, page, name)
+    await lab.cli('testnet heal')
+    await shows(page, '#agreement', '4/4 agree')
+    const { text: winner } = JSON.parse(await lab.cli('--node n1 state get tie --json'))
+    await select('tie', 1, winner === 'from-n1' ? 'n3' : 'n1')
+    await shows(page, '#write', /lost to.*had it\s*≥[12]\/4/s)
+    assert.deepEqual(await names('#graph .node.lacks'), [])
+  })
 
   test('names what the page and testnet status compare, after a node was added during a split', async () => {
     await lab.cli('testnet partition n1 n2 / n3 n4')

@@ -190,6 +190,13 @@ export async function setKey(page, key, value) {
   await page.keyboard.press('Enter')
 }
 
+/** Writes new keys on a testnet node until a page, whose watches may still be opening, shows one of them. */
+export const untilWatching = (lab, page, node) => eventually(async () => {
+  const key = `probe-${Date.now()}`
+  await lab.cli(`--node ${node} state set ${key} 1`)
+  await page.locator('#events li', { hasText: key }).waitFor({ timeout: 5000 })
+})
+
 /** Holds back a page's requests to a route of the dashboard, until the function that it returns is called. */
 export async function holdBack(page, name) {
   const { promise, resolve } = Promise.withResolvers()

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Spread, timeTo } from '../web/spread.js'
+import { hasExactTimes, knowsAllArrivals, Spread, timeTo } from '../web/spread.js'
 
 const change = (node, at, more) => ({ key: 'k', owner: 'a', version: '1', written: new Date(1000).toISOString(), cause: 'rumor', node, at, ...more })
 
-function tracked() {
+/** Returns a write of the time 1000 that two of four nodes have. */
+function tracked(watchedSince = 0) {
   const spread = new Spread(true)
+  for (const id of 'abcd') spread.watchedSince.set(id, watchedSince)
   spread.compared({ began: 0, at: 0, groups: [['a', 'b', 'c', 'd']] })
   assert.equal(spread.applied(change('b', 1020)), true)
   assert.equal(spread.applied(change('a', 1030)), false)
@@ -73,7 +75,7 @@ test('equal digests do not credit a write that was replaced or has expired', () 
     const { spread, write } = tracked()
     spread.applied(change('a', 3000, { ...end, old: change() }))
     spread.compared({ began: 4000, at: 4100, groups: [['a', 'b', 'c', 'd', 'added']] })
-    assert.deepEqual([write.arrivals.size, write.late.size, write.of, spread.knowsAllArrivals(write)], [2, 0, 4, true])
+    assert.deepEqual([write.arrivals.size, write.late.size, write.of, knowsAllArrivals(write)], [2, 0, 4, true])
   }
 })
 
@@ -81,12 +83,34 @@ test('after skipped changes, the arrivals of a write are a lower bound', () => {
   const { spread, write } = tracked()
   spread.skipped()
   spread.compared({ began: 4000, at: 4100, groups: [['a', 'b', 'c', 'd']] })
-  assert.deepEqual([write.arrivals.size, spread.knowsAllArrivals(write)], [2, false])
+  assert.deepEqual([write.arrivals.size, knowsAllArrivals(write)], [2, false])
 })
 
-test('outside a testnet, the arrivals of a replaced write are a lower bound', () => {
+test('outside a testnet, the arrivals of every write are a lower bound', () => {
   const spread = new Spread(false)
   spread.applied(change('a', 1000))
   spread.applied(change('a', 1001, { version: '2', old: change() }))
-  assert.deepEqual([...spread.writes.values()].map((write) => spread.knowsAllArrivals(write)), [false, true])
+  assert.deepEqual([...spread.writes.values()].map(knowsAllArrivals), [false, false])
+})
+
+test("outside a testnet, only the node's own writes have times", () => {
+  const spread = new Spread(false)
+  spread.compared({ began: 0, at: 0, groups: [['b']] })
+  spread.applied(change('b', 11_000, { cause: 'sync' }))
+  spread.applied(change('b', 11_000, { key: 'own', owner: 'b', cause: 'write' }))
+  spread.compared({ began: 12_000, at: 12_100, groups: [['a', 'b', 'c']] })
+  const [remote, own] = spread.writes.values()
+  assert.deepEqual([timeTo(remote, 1), remote.arrivals.size, remote.of, timeTo(own, 1)], [null, 3, 3, 0])
+})
+
+test('a write from before the watches has a lower bound of arrivals, and upper bounds of times', () => {
+  assert.deepEqual([tracked(999), tracked(1001)].map(({ write }) => [knowsAllArrivals(write), hasExactTimes(write)]),
+    [[true, true], [false, false]])
+})
+
+test('a write has not lost to a writer that had it, even if a third node receives it late', () => {
+  const { spread, write } = tracked(), next = change('b', 2000, { owner: 'b', version: '2', kind: 'put', old: change() })
+  spread.applied(next)
+  spread.applied(change('c', 3000, { kind: 'lost', winner: next }))
+  assert.equal(write.successor.lost, false)
 })

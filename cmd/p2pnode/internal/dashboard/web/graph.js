@@ -1,7 +1,7 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
 import { count, duration } from './format.js'
-import { hasLost, inOrder, isCurrent } from './spread.js'
+import { hasLost, inOrder, isCurrent, knowsAllArrivals } from './spread.js'
 import { currentTopic, hasEnded, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
 import { Drawing, html, look, Panel, Picker } from './widgets.js'
@@ -116,7 +116,20 @@ class Layout {
  * @param {NodeRow} row
  * @param {import('./spread.js').Write} write
  */
-const isMeasured = ({ id, process }, write) => state.spread.knowsAllArrivals(write) && (Boolean(process) || state.spread.live.includes(id))
+const isMeasured = ({ id, process }, write) => knowsAllArrivals(write) && (Boolean(process) || state.spread.live.includes(id))
+
+/**
+ * Returns the label of a node that has a write.
+ * @param {import('./spread.js').Write} write
+ * @param {string} id
+ */
+function arrivalText(write, id) {
+  const arrival = write.arrivals.get(id)
+  if (id === write.entry.owner) return 'wrote'
+  if (!arrival) return write.watched ? 'later' : 'received'
+  if (!write.timed) return 'received'
+  return `${arrival.exact ? '+' : '≤ '}${duration(Math.max(arrival.after, 1))}`
+}
 
 /**
  * Draws one node around the origin.
@@ -209,12 +222,11 @@ export class Graph extends Component {
     const { began, delays } = this.replay
     // While writes follow each other quickly, no replay would finish.
     const hurried = state.pinned === '' && [...state.spread.writes.values()].some((w) => w !== write && w.at > write.at - REPLAY)
-    const timed = inOrder(write).map(([id, { after, exact }], i) => {
+    const timed = inOrder(write).map(([id], i) => {
       if (!delays.has(id)) delays.set(id, hurried ? -REPLAY : Math.max(0, began + i * step - now))
-      const text = id === write.entry.owner ? 'wrote' : `${exact ? '+' : '≤ '}${duration(Math.max(after, 1))}`
-      return /** @type {const} */ ([id, { key, delay: delays.get(id), text }])
+      return /** @type {const} */ ([id, { key, delay: delays.get(id), text: arrivalText(write, id) }])
     })
-    const late = [...write.late.keys()].map((id) => /** @type {const} */ ([id, { key, delay: 0, text: 'later' }]))
+    const late = [...write.late.keys()].map((id) => /** @type {const} */ ([id, { key, delay: 0, text: arrivalText(write, id) }]))
     return new Map([...timed, ...late])
   }
 

@@ -4,7 +4,7 @@ import { browse, keysPath } from './browse.js'
 import { preview } from './entry.js'
 import { age } from './format.js'
 import { askToDelete, writable } from './key.js'
-import { hasReached, isCurrent, writeID } from './spread.js'
+import { hasReached, isCurrent, knowsAllArrivals, writeID } from './spread.js'
 import { agreeing, currentTopic, nameOf, state, update } from './store.js'
 import { showWrite } from './timeline.js'
 import { Badge, Bar, field, html, Panel, Picker, Table } from './widgets.js'
@@ -26,9 +26,10 @@ function holds(id, write) {
  */
 function Holders({ entry }) {
   const { spread } = state, write = spread.writes.get(writeID(entry)), { of } = agreeing()
-  const known = spread.live.filter((id) => holds(id, write)).length, spreading = write && isCurrent(write) && !write.complete
+  const known = spread.live.filter((id) => holds(id, write)).length
+  const spreading = write && isCurrent(write) && !write.complete, exact = spreading && knowsAllArrivals(write)
   if (known === 0) return '–' // the nodes have not been compared yet
-  const text = `${known < of && !spreading ? '≥' : ''}${known}/${of}`
+  const text = `${known < of && !exact ? '≥' : ''}${known}/${of}`
   return html`<span class="holders"><${Bar} parts=${[[known === of ? 'good' : 'warn', known / of]]} />
     ${write ? html`<button type="button" class="link" aria-label="${text} nodes have ${entry.key}; show its spread" onClick=${() => showWrite(write.id)}>${text}</button>` : text}</span>`
 }

@@ -85,6 +85,7 @@ export function select(change) {
     const failure = socket === stream && ((await request(path)).failure ?? INTERRUPTED) // a WebSocket does not report the reason
     if (!failure || socket !== stream) return
     handlers.unreachable(failure)
+    state.spread.skipped()
     update({ agreement: null })
     retry = setTimeout(() => select({}), RETRY)
   }

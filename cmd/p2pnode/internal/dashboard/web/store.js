@@ -218,6 +218,11 @@ export const handlers = {
     if (of) state.samples = [...state.samples.filter((s) => s.at > agreement.at - WINDOW), { at: agreement.at, share: most / of }]
   },
 
+  /** @param {Watching} watching */
+  watching({ node, at }) {
+    state.spread.watchedSince.set(node, at)
+  },
+
   /** @param {Change} change */
   change(change) {
     const first = state.spread.applied(change), { key, version, owner, at } = change

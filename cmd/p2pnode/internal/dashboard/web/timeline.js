@@ -2,7 +2,7 @@
 
 import { preview } from './entry.js'
 import { clock, count, duration } from './format.js'
-import { hasLost, inOrder, isCurrent, timeTo } from './spread.js'
+import { hasExactTimes, hasLost, inOrder, isCurrent, knowsAllArrivals, timeTo } from './spread.js'
 import { nameOf, shownWrite, state, update, WINDOW } from './store.js'
 import { Drawing, html, line, Panel, Picker } from './widgets.js'
 
@@ -17,7 +17,18 @@ export const showWrite = (id) => update({ pinned: id, replays: state.replays + 1
 /** @param {import('./spread.js').Write} write */
 function reached(write) {
   const { arrivals: { size }, of } = write
-  return `${size < of && !state.spread.knowsAllArrivals(write) ? '≥' : ''}${size}/${of}`
+  return `${size < of && !knowsAllArrivals(write) ? '≥' : ''}${size}/${of}`
+}
+
+/**
+ * Returns the time that a write took to reach a share of the nodes, as text.
+ * @param {import('./spread.js').Write} write
+ * @param {number} share
+ */
+function timeText(write, share) {
+  const time = timeTo(write, share)
+  if (time === null) return knowsAllArrivals(write) ? '–' : 'not measured'
+  return hasExactTimes(write) ? duration(time) : `≤ ${duration(Math.max(time, 1))}`
 }
 
 /**
@@ -41,7 +52,7 @@ function draw(width, height) {
   })
   const rule = (/** @type {number} */ y, /** @type {string} */ text) =>
     html`<path class="grid" d="M${LEFT} ${y}H${end}" /><text class="axis end" x=${LEFT - 7} y=${y + 4}>${text}</text>`
-  const dots = [...spread.writes.values()].filter((write) => write.at > now - span)
+  const dots = [...spread.writes.values()].filter((write) => write.timed && write.at > now - span)
     .map((write) => ({ write, left: x(write.at), top: yTime(timeTo(write, 1) ?? (write.ended ?? now) - write.at) }))
   const showNearest = (/** @type {MouseEvent} */ event) => { // the targets of close writes cover each other
     const box = /** @type {SVGSVGElement} */ (/** @type {SVGElement} */ (event.currentTarget).ownerSVGElement).getBoundingClientRect()
@@ -68,7 +79,7 @@ function draw(width, height) {
       return html`<g key=${write.id} class="write ${all === null ? 'open' : ''} ${write === shown ? 'shown' : ''}"
           transform="translate(${left})" onClick=${showNearest}>
         <title>${write.entry.key}: ${hasLost(write) ? 'lost after it reached ' : ''}${reached(write)} nodes${
-          all === null ? '' : ` in ${duration(all)}`}</title>
+          all === null ? '' : ` in ${timeText(write, 1)}`}</title>
         <path d="M0 ${bottom}V${top}" />${half !== null && html`<path class="half" d="M-4 ${yTime(half)}h8" />`}
         <circle cy=${top} r="4.5" /><circle class="target" cy=${top} r="11" />
       </g>`
@@ -85,17 +96,21 @@ function fate(write) {
     return html`<b>${lost ? 'lost to' : 'replaced by'} v${entry.version} by ${nameOf(entry.owner)}:</b> ${preview(entry)}`
   }
   if (write.ended) return 'expired or withdrawn'
-  if (write.gaps && !write.complete) return 'not measured further, because keys changed too fast'
+  if (write.gaps && !write.complete) return 'not measured further, because the page has missed some changes'
   const missing = write.complete ? [] : state.spread.live.filter((id) => !write.arrivals.has(id)), more = missing.length - MAX_NAMES
-  if (missing.length > 0) return `waiting for ${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  const names = `${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  if (missing.length > 0) return `${knowsAllArrivals(write) ? 'waiting for' : 'not confirmed on'} ${names}`
+  if (!write.timed) return 'the page did not see when it was written'
   const order = inOrder(write), [lastID, last] = order[order.length - 1]
-  return order.length > 1 ? `last to hear: ${nameOf(lastID)} after ${last.exact ? '' : 'at most '}${duration(last.after)}` : 'no other live node'
+  if (order.length === 1) return 'no other live node'
+  if (!last.exact) return `all had it after at most ${duration(last.after)}`
+  return `last to hear: ${nameOf(lastID)} after ${duration(last.after)}`
 }
 
 /** @param {{write: import('./spread.js').Write}} props */
 function WriteDetails({ write }) {
-  const { entry, arrivals } = write, bound = [...arrivals.values()].some((a) => !a.exact) ? '≤ ' : ''
-  const time = (/** @type {number} */ share) => timeTo(write, share) === null ? '–' : bound + duration(timeTo(write, share))
+  const { entry } = write, measured = knowsAllArrivals(write) || timeTo(write, 0.5) !== null
+  const times = measured ? [0.5, 0.9, 1].map((share) => [`${100 * share} %`, timeText(write, share)]) : [['time', 'not measured']]
   return html`<div id="write" class="write-details">
     <div class="what">
       <p><code>${entry.key}</code> ${entry.deleted ? 'deleted' : html`= <code>${entry.text ?? '(binary)'}</code>`}</p>
@@ -103,7 +118,7 @@ function WriteDetails({ write }) {
     </div>
     <dl>
       <div><dt>${isCurrent(write) ? 'nodes' : 'had it'}</dt><dd class="reached">${reached(write)}</dd></div>
-      ${[0.5, 0.9, 1].map((share) => html`<div><dt>${100 * share} %</dt><dd>${time(share)}</dd></div>`)}
+      ${times.map(([term, text]) => html`<div><dt>${term}</dt><dd>${text}</dd></div>`)}
     </dl>
     <button type="button" onClick=${() => showWrite(write.id)}>Replay</button>
   </div>`
