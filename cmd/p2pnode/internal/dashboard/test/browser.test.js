@@ -164,6 +164,23 @@ describe('the dashboard', { skip }, () => {
     await other.close()
   })
 
+  test('lists a key on one page only, whichever node rewrites it', async () => {
+    await lab.load('n1', 'main', Array.from({ length: 102 }, (_, i) => `paged/${100 + i}`))
+    const ids = new Map()
+    for (const name of ['n1', 'n2', 'n3']) ids.set(name, (await lab.cli(`--node ${name} id`)).trim())
+    const [first, , last] = [...ids.keys()].sort((a, b) => ids.get(a) < ids.get(b) ? -1 : 1) // entries of one key are ordered by owner
+    await hasKey(first, 'paged/199', 'paged/199')
+    await lab.cli(`--node ${first} state set paged/199 before --wait all`)
+    const other = await openFolder('paged/')
+    await shows(other, '#keys tr', /199\s*before/)
+    await press(other, 'Next')
+    await shows(other, '#keys tbody tr:first-child th', '200')
+    for (const key of ['199', '201']) await lab.cli(`--node ${last} state set paged/${key} after --wait all`)
+    await shows(other, '#keys tr', /201\s*after/)
+    assert.deepEqual(await other.locator('#keys tbody th').allInnerTexts(), ['200', '201'])
+    await other.close()
+  })
+
   test('shows an operator problems, addresses, topics, the access list and results', async () => {
     const mock = await lab.dashboard('--api', await lab.mockNode('fleet', fleet())), other = await lab.open(mock)
     await shows(other, '#members tbody tr:first-child', /web-17.*dead.*192\.0\.2\.17:4747.*main/s)
