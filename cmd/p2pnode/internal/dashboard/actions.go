@@ -32,6 +32,10 @@ type action struct {
 	Expires     api.Time `json:"expires"`
 	IfMatch     string   `json:"if_match"` // the ETag of the write that the page has shown; "" requires that the key is absent
 
+	// Anyway replaces whatever the key holds, and keeps the expiry time and content type of that. The user has been warned of a conflict.
+	Anyway  bool `json:"anyway"`
+	Restore bool `json:"restore"` // Data is an earlier version, so ContentType applies even with Anyway
+
 	Groups [][]string `json:"groups"` // of a partition
 	Amount float64    `json:"amount"` // milliseconds of delay, or percent of loss
 }

@@ -59,25 +59,27 @@ describe('edits and clicks', { skip }, () => {
     assert.deepEqual([type, Math.round((Date.parse(expires) - Date.now()) / 3_600_000)], ['text/x-later', 5])
   })
 
-  test('warns again of each further write', async () => {
-    await write('set busy 1')
+  test('saves and deletes anyway after further writes, and keeps the current content type', async () => {
+    await write('set busy 1 --content-type text/x-first')
     const page = await edit('busy', 'mine')
-    for (const [theirs, button] of [['second', 'Save'], ['third', 'Save anyway']]) {
-      await write(`set busy ${theirs}`)
-      await press(page, button)
-      await shows(page, '#whole-value', theirs)
-      await holds('busy', theirs)
-    }
+    await write('set busy second --content-type text/x-second')
+    await press(page, 'Save')
+    await shows(page, '#whole-value', 'second')
+    await holds('busy', 'second')
+    await page.route('**/api/actions?*', async (route) => { // like a busy writer, this changes the key between each click and its write
+      await write('set busy latest --content-type text/x-latest')
+      await route.continue()
+    })
     await press(page, 'Save anyway')
-    await holds('busy', 'mine')
     await shows(page, '#whole-value', 'mine')
+    const { text, content_type: type } = await entry('busy')
+    assert.deepEqual([text, type], ['mine', 'text/x-latest'])
     await press(page, 'Delete…')
-    for (const [theirs, button] of [['fifth', 'Delete key'], ['sixth', 'Delete key anyway']]) {
-      await write(`set busy ${theirs}`)
-      await press(page, button)
-      await shows(page, '#replaced', theirs)
-      await holds('busy', theirs)
-    }
+    await press(page, 'Delete key')
+    await shows(page, '#replaced', 'latest')
+    await holds('busy', 'latest')
+    await press(page, 'Delete key anyway')
+    await shows(page, '#whole-value', 'deleted')
   })
 
   test('saves the expiry that the editor announces', async () => {

@@ -19,7 +19,7 @@ class Confirm extends Component {
     if (isRepeated(event) || this.state.busy) return
     const { action, fields, subject } = this.props.question, dialog = field(event).closest('dialog')
     this.setState({ busy: true })
-    const { failure } = await attempt(action, { ...fields, ...replacing(this.state.replaced) })
+    const { failure } = await attempt(action, { ...fields, ...replacing(this.state.replaced), anyway: this.state.warned })
     if (!failure) dialog?.close()
     else if (!dialog?.open) report(`${action} ${subject}`, failure)
     else if (failure.conflict) this.setState({ busy: false, failure, replaced: failure.current, warned: true })
@@ -33,6 +33,7 @@ class Confirm extends Component {
       <pre>${subject}</pre>
       <${Refusal} failure=${failure} />
       ${replaced && html`<p class="dim">${facts(replaced)}</p><pre id="replaced">${preview(replaced)}</pre><p>${detail}</p>`}
+      ${replaced && warned && html`<p>This also applies to any write that comes before your click.</p>`}
       ${!this.props.question.replaced && html`<p>${detail}</p>`}
       <form method="dialog" class="actions">
         <${Waiting} busy=${busy} />

@@ -26,6 +26,9 @@ export const askToDelete = (entry) => update({
 /** @param {Version} v */
 const versionID = (v) => `${v.etag ?? v.version} ${v.owner} ${v.deleted}`
 
+/** Returns the open key's value, if it has one. */
+const currentValue = () => state.versions?.items?.find((v) => v.current && !v.deleted)
+
 /** @param {{version: Version}} props */
 function WholeValue({ version: v }) {
   return html`<p class="dim">${!v.current && html`<${Badge} status="warn">not current<//> `}${facts(v)}
@@ -39,8 +42,9 @@ function WholeValue({ version: v }) {
  * @property {string} text
  * @property {string} saved the text that the node has
  * @property {Version} source the version that was copied into the editor
- * @property {Version} [base] the write that saving replaces, if the key has a value; it changes only together with what the page shows
- * @property {boolean} [warned] base was written by someone else during the edit
+ * @property {boolean} restore source was not the current version
+ * @property {Version} [base] the write that saving replaces, if the key had a value when the edit began
+ * @property {boolean} [warned] someone else has written the key during the edit, so saving replaces whatever it holds then
  */
 
 /** @typedef {{entry: OpenKey}} KeyProps */
@@ -81,15 +85,17 @@ class KeyDialog extends Component {
     const data = fromEditor(sent)
     if (data === null) return this.setState({ failure: { detail: 'This is not base64.', hint: 'Use only letters, digits, + and /, with = at the end.' } })
     this.setState({ busy: true })
-    const { value, failure } = await attempt('set', { ...replacing(sent.base), key, data, content_type: sent.source.content_type })
+    const { value, failure } = await attempt('set', {
+      ...replacing(sent.base), key, data, content_type: sent.source.content_type, anyway: sent.warned, restore: sent.restore,
+    })
     if (this.closed) return failure && report(`set ${key}`, failure)
 
     const draft = this.state.draft ?? sent // the user may have typed since
     this.setState({ busy: false, failure })
-    if (failure?.conflict) this.setState({ draft: { ...draft, base: failure.current, warned: true }, picked: undefined })
+    if (failure?.conflict) this.setState({ draft: { ...draft, warned: true }, picked: undefined })
     if (!value) return
     if (draft.text === sent.text) this.stopEditing()
-    else this.setState({ draft: { ...draft, saved: sent.text, source: value, base: value, warned: false } })
+    else this.setState({ draft: { ...draft, saved: sent.text, source: value, base: value, restore: false, warned: false } })
   }
 
   /** @param {HTMLElement | null} element */
@@ -99,11 +105,14 @@ class KeyDialog extends Component {
   editor(draft) {
     const { failure, busy } = this.state
     const form = { lf: '', crlf: ' Lines end with CRLF.', base64: ' It is shown as base64, so that every byte is kept.' }[draft.form]
-    const expiry = draft.base?.expires ? 'The key keeps its expiry time.' : 'The key will not expire.'
+    const replaced = draft.warned ? currentValue() : draft.base
+    const expiry = replaced?.expires ? 'The key keeps its expiry time.' : 'The key will not expire.'
     return html`<p class="dim" id="editing">Editing the value of version ${draft.source.version}.${form} ${expiry}</p>
       <textarea aria-label="New value" rows="12" spellcheck=${false} autocapitalize="off" autofocus ref=${this.focus} value=${draft.text}
         onInput=${(/** @type {Event} */ e) => this.setState({ draft: { ...draft, text: field(e).value } })} />
       <${Refusal} failure=${failure} />
+      ${draft.warned && html`<p class="dim">“Save anyway” replaces the value that the key has when you click, and keeps its expiry time${
+        !draft.restore && ' and content type'}.</p>`}
       <p class="actions">
         <button type="button" class=${draft.warned ? 'danger' : 'primary'} aria-disabled=${busy} onClick=${this.save.bind(this)}>
           ${draft.warned ? 'Save anyway' : 'Save'}</button>
@@ -114,10 +123,9 @@ class KeyDialog extends Component {
 
   /** @param {Version} shown */
   buttons(shown) {
-    const base = state.versions?.items?.find((v) => v.current && !v.deleted)
     const edit = () => {
       const { form, text } = toEditor(shown)
-      this.setState({ draft: { form, text, saved: text, source: shown, base }, picked: undefined })
+      this.setState({ draft: { form, text, saved: text, source: shown, restore: !shown.current, base: currentValue() }, picked: undefined })
     }
     const allowed = writable(this.props.entry)
     return !shown.deleted && html`<p class="actions">
@@ -129,9 +137,8 @@ class KeyDialog extends Component {
 
   render() {
     const { items = [], error, cause, cut } = state.versions ?? {}, { draft, picked } = this.state
-    const find = (/** @type {string | undefined} */ id) => items.find((v) => versionID(v) === id)
-    const theirs = draft?.warned && draft.base && (find(versionID(draft.base)) ?? { ...draft.base, current: true })
-    const shown = find(picked) ?? (draft ? theirs : items[0])
+    const newest = !draft || draft.warned ? items[0] : undefined // beside the editor, only a value that someone else has written
+    const shown = items.find((v) => versionID(v) === picked) ?? newest
     return html`<${Dialog} title=${this.props.entry.key} kind="side key" mayClose=${this.mayDiscard} onClose=${() => update({ opened: null, versions: null })}>
       <${Refusal} failure=${error} />
       ${cause && html`<p class="notice warn">This key is gone. Cause: ${cause}.</p>`}
