@@ -1,8 +1,9 @@
 // What a click or an edit in the dashboard changes, in headless Chromium against a real testnet.
 
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, fleet, holdBack, Lab, press, setKey, shows, skip } from './helpers.js'
+import { eventually, fleet, holdBack, Lab, press, setKey, shows, skip, untilWatching } from './helpers.js'
 
 describe('edits and clicks', { skip }, () => {
   const lab = new Lab()
@@ -261,6 +262,25 @@ describe('edits and clicks', { skip }, () => {
     await press(deleting, 'Delete key')
     await shows(deleting, '#replaced', winner)
     for (const node of ['n1', 'n2']) assert.equal((await entry('tie', node)).text, winner)
+  })
+
+  test('says that an edit on a node that was cut off has lost', async () => {
+    await write('set contested 1')
+    await write('set remote 1')
+    const single = await lab.dashboard('--write', '--home', join(lab.dir, 'default', 'n1'))
+    const page = await open(), alone = await lab.open(single, { failing: true }), edits = [[page, 'contested'], [alone, 'remote']]
+    await untilWatching(lab, page, 'n2')
+    await lab.cli('testnet partition n1')
+    for (const [on, key] of edits) {
+      await press(await edit(key, 'mine', on), 'Save')
+      await shows(on, '#whole-value', 'mine')
+      assert.equal(await on.locator('#outcome').count(), 0)
+      for (const value of ['theirs', 'final']) await lab.cli(`--node n2 state set ${key} ${value}`)
+    }
+    await lab.cli('testnet heal')
+    await shows(page, '#outcome', /Your edit, version 2, lost a conflict.*version 3 by n2/s)
+    await shows(alone, '#outcome', /Your edit, version 2, (has )?lost a conflict.*version 3 by n2/s)
+    await single.stop()
   })
 
   test('keeps the buttons of the members in place, and off the figures', async () => {

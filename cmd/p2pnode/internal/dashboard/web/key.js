@@ -2,6 +2,7 @@
 
 import { facts, preview, replacing } from './entry.js'
 import { age } from './format.js'
+import { Outcome } from './outcome.js'
 import { attempt, report } from './server.js'
 import { currentTopic, nameOf, state, update } from './store.js'
 import { fromEditor, toEditor } from './value.js'
@@ -142,7 +143,7 @@ class KeyDialog extends Component {
     return html`<${Dialog} title=${this.props.entry.key} kind="side key" mayClose=${this.mayDiscard} onClose=${() => update({ opened: null, versions: null })}>
       <${Refusal} failure=${error} />
       ${cause && html`<p class="notice warn">This key is gone. Cause: ${cause}.</p>`}
-      ${draft && this.editor(draft)}
+      ${draft ? this.editor(draft) : html`<${Outcome} entry=${this.props.entry} />`}
       ${shown && html`<${WholeValue} version=${shown} />`}
       ${shown && !draft && this.buttons(shown)}
       <h3>History</h3>

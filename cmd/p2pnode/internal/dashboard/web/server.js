@@ -2,7 +2,7 @@
 
 import { readAddress } from './address.js'
 import { refreshKeys } from './browse.js'
-import { handlers, resetTestnet, resetTopic, state, update } from './store.js'
+import { editID, handlers, resetTestnet, resetTopic, state, update } from './store.js'
 
 const GONE = { detail: "'p2pnode ui' is not running", hint: 'Start it again, and open the new URL.' }
 const INTERRUPTED = { detail: 'the connection was interrupted', hint: 'The page connects again by itself.' }
@@ -113,7 +113,10 @@ function followTestnet({ names, nodes }) {
  * @returns {Promise<{value?: Version, failure?: Failure}>}
  */
 export async function attempt(action, fields) {
-  const result = await request('actions', { body: { action, ...state.query, ...fields } })
+  const body = { action, ...state.query, ...fields }, { edits } = state
+  /** @type {{value?: Version, failure?: Failure}} */
+  const result = await request('actions', { body })
+  if (result.value) edits.set(editID(body.node, result.value.key), result.value)
   if (result.value || result.failure?.conflict) await refreshKeys(true)
   return result
 }

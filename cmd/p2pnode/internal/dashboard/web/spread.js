@@ -29,7 +29,7 @@ const HOUSEKEEPING = ['expired', 'forgotten', 'access', 'withdrawn']
 /** The causes of a change that the reporting node has just written itself. */
 const OWN_WRITES = ['write', 'import']
 
-/** @param {Entry} entry */
+/** @param {Entry | Version} entry */
 export const writeID = (entry) => `${entry.owner} ${entry.version} ${entry.key}`
 
 /** @param {Write} write */

@@ -46,6 +46,7 @@ export const state = {
   /** @type {Keys | null} */ keys: null,
   /** @type {OpenKey | null} the key whose details are open */ opened: null,
   /** @type {Versions | null} of that key */ versions: null,
+  /** @type {Map<string, Version>} this page's latest write of each key, by editID */ edits: new Map(),
   /** @type {Question | null} the action that waits for a confirmation */ question: null,
 
   spread: new Spread(false),
@@ -80,6 +81,12 @@ export function update(change) {
 
 /** @param {string} id */
 export const nameOf = (id) => state.names.get(id) ?? id.slice(-6)
+
+/**
+ * @param {string} node
+ * @param {string} key
+ */
+export const editID = (node, key) => `${node} ${key}`
 
 export const currentTopic = () => state.query.topic || state.view?.status.state.topic || ''
 
@@ -174,7 +181,7 @@ function logFaults(before, after) {
 
 /** Forgets the history that belongs to one topic. */
 export function resetTopic() {
-  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, alike: [], pinned: '' })
+  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, alike: [], pinned: '', edits: new Map() })
 }
 
 /** Forgets all that belongs to a testnet which another has replaced. */
