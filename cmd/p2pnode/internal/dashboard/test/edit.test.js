@@ -103,7 +103,6 @@ describe('edits and clicks', { skip }, () => {
     await press(page, 'Open ttl')
     await write('del ttl')
     await shows(page, '#whole-value', 'deleted')
-    await page.locator('dialog tbody button').nth(1).click()
     await press(page, 'Restore…')
     await shows(page, '#editing', 'will not expire')
     await press(page, 'Save')

@@ -122,15 +122,29 @@ class KeyDialog extends Component {
       </p>`
   }
 
+  /** @param {Version} source */
+  edit(source) {
+    const { form, text } = toEditor(source)
+    this.setState({ draft: { form, text, saved: text, source, restore: !source.current, base: currentValue() }, picked: undefined })
+  }
+
+  /**
+   * Offers the value that a deletion has removed.
+   * @param {Version} deletion
+   */
+  undelete(deletion) {
+    const items = state.versions?.items ?? [], source = items.slice(items.indexOf(deletion)).find((v) => !v.deleted)
+    if (!source) return html`<p class="dim">This node has no earlier value to restore.</p>`
+    return html`<p class="actions"><button type="button" class="primary" onClick=${() => this.edit(source)}>Restore…</button>
+      <span class="dim">the value of version ${source.version}</span></p>`
+  }
+
   /** @param {Version} shown */
   buttons(shown) {
-    const edit = () => {
-      const { form, text } = toEditor(shown)
-      this.setState({ draft: { form, text, saved: text, source: shown, restore: !shown.current, base: currentValue() }, picked: undefined })
-    }
     const allowed = writable(this.props.entry)
-    return !shown.deleted && html`<p class="actions">
-      ${allowed && html`<button type="button" class="primary" onClick=${edit}>${shown.current ? 'Edit' : 'Restore…'}</button>`}
+    if (shown.deleted) return allowed && this.undelete(shown)
+    return html`<p class="actions">
+      ${allowed && html`<button type="button" class="primary" onClick=${() => this.edit(shown)}>${shown.current ? 'Edit' : 'Restore…'}</button>`}
       <${Copy} text=${shown.text ?? shown.value ?? ''} title="">Copy value<//>
       ${allowed && shown.current && html`<button type="button" onClick=${() => askToDelete(shown)}>Delete…</button>`}
     </p>`
