@@ -223,6 +223,8 @@ describe('the dashboard', { skip }, () => {
     assert.equal(await page.locator('header.top .badge.good', { hasText: 'ready' }).count(), 0)
     await lab.cli('--node n2 service maintenance web off')
     await page.locator('#services-down').waitFor({ state: 'detached' })
+    await lab.cli('--node n2 service register cron')
+    await shows(page, '#services tr:has-text("cron") td', /^127\.0\.0\.1$/)
   })
 
   test('tells namesakes apart, and counts the items of a list', async () => {

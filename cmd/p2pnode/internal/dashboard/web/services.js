@@ -6,7 +6,11 @@ import { nameOf, state } from './store.js'
 import { Badge, html, Panel, Table } from './widgets.js'
 
 /** @param {ServiceInstance} instance */
-const endpoint = ({ address, port }) => `${address.includes(':') ? `[${address}]` : address || '–'}:${port}`
+function endpoint({ address, port }) {
+  const host = address || '–'
+  if (!port) return host
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+}
 
 /** @param {ServiceInstance} instance */
 const detail = ({ status, output, reason }) => status === 'failing' ? output : status === 'maintenance' ? reason : ''
