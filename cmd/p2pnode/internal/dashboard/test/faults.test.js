@@ -139,6 +139,24 @@ describe('a testnet with faults', { skip }, () => {
     })
   })
 
+  test('shows the whole names of locks, rings and services, and whole tokens, at 1280 px', async () => {
+    const long = ['a', 'b'].map((end) => `payments_production_europe_west_migration_${end}`), locks = []
+    await lab.cli('--node n3 agg set load 1') // a third panel in their row
+    for (const name of long) {
+      await lab.cli(`--node n3 ring join ${name}`)
+      await lab.cli(`--node n3 service register ${name.replaceAll('_', '-')} --port 8080`)
+      locks.push(lab.spawn(['--node', 'n3', '--quiet', 'lock', 'run', name, '--value', name, '--ttl', '60s', '--', 'cat']))
+    }
+    await shows(page, '#aggregates th', 'load')
+    for (const panel of ['#locks', '#rings', '#services']) {
+      for (const end of ['a', 'b']) await shows(page, `${panel} th`, new RegExp(`migration.${end}`))
+      const cut = await page.locator(`${panel} .scroll, ${panel} tbody th`).evaluateAll((all) =>
+        all.filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.textContent))
+      assert.deepEqual(cut, [])
+    }
+    for (const lock of locks) await lock.stop()
+  })
+
   test('marks the holder of a lock as stale while the voters have no majority', async () => {
     lab.spawn(['--node', 'n3', '--quiet', 'lock', 'run', 'deploy', '--ttl', '60s', '--', 'cat'])
     await shows(page, '#locks tr', /deploy\s*n3/)

@@ -38,9 +38,9 @@ export function Access() {
   const empty = !view ? 'Waiting for the node…' : list && list.mode !== 'private' ? 'No peer has a grant.' : 'The list is not available.'
   return html`<${Panel} id="access" title="Access list" note=${note}>
     <${Table} label="Access list" head=${['Peer or keys', 'Rule', 'Set by*', 'Age*']} empty=${empty}>${rules.map((rule) => html`<tr>
-      <th scope="row" class="clip" title=${rule.peer || rule.prefix}>${subjectOf(rule)}</th>
+      <th scope="row" class="whole" title=${rule.peer || rule.prefix}>${subjectOf(rule)}</th>
       <td class="wrap">${effectOf(rule)}</td>
-      <td class="wide clip">${rule.by ? nameOf(rule.by) : 'configuration'}</td>
+      <td class="wide whole">${rule.by ? nameOf(rule.by) : 'configuration'}</td>
       <td class="wide">${age(rule.since, view?.at ?? 0)}</td>
     </tr>`)}<//>
   <//>`

@@ -39,6 +39,16 @@ export const amount = (n) => n === null ? '–' : Math.abs(n) >= 1e15 ? n.toExpo
 /** @param {number} share from 0 to 1; rounded down, so that 100 % means all */
 export const percent = (share) => `${Math.floor(share * 1000 + 1e-6) / 10} %`
 
+/**
+ * Shortens a text in the middle, because similar names usually differ at the end.
+ * @param {string} text
+ * @param {number} length of the result at most, in characters
+ */
+export function elide(text, length) {
+  const all = [...text], tail = Math.floor(length / 2)
+  return all.length <= length ? text : `${all.slice(0, length - tail - 1).join('')}…${all.slice(-tail).join('')}`
+}
+
 /** @param {string} id */
 export const shortID = (id) => `${id.slice(0, 4)}…${id.slice(-4)}`
 

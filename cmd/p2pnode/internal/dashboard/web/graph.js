@@ -1,6 +1,6 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
-import { count, duration } from './format.js'
+import { count, duration, elide } from './format.js'
 import { hasLost, inOrder, isCurrent, knowsAllArrivals } from './spread.js'
 import { currentTopic, hasEnded, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
@@ -155,7 +155,7 @@ function glyph(row, r, arrival, unmeasured) {
     ${unmeasured && labelled && html`<text class="after unmeasured" y=${r + 17}>not measured</text>`}
     ${phi > 0.15 && html`<circle class="phi" r=${size + 4} pathLength="1" stroke-dasharray="${phi} 1" transform="rotate(-90)" />`}
     ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" font-size=${Math.min(13.5, 2.2 * r / name.length)} y="4.5">${name}</text>`
-      : html`<text class="name outside" y=${-r - 8}>${name.length > 16 ? `${name.slice(0, 15)}…` : name}</text>`)}
+      : html`<text class="name outside" y=${-r - 8}>${elide(name, 16)}</text>`)}
     ${status !== 'alive' && html`<g class="flag ${tone}" transform=${labelled ? `translate(${0.8 * r} ${-0.8 * r})` : null}>
       <circle r=${labelled ? 8 : r} /><text y="4">${symbol}</text></g>`}`
 }

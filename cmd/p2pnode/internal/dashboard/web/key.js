@@ -165,7 +165,7 @@ class KeyDialog extends Component {
         ${items.map((v) => html`<tr aria-current=${v === shown}>
           <td><button type="button" class="link" aria-label="Version ${v.version}" onClick=${() => this.setState({ picked: versionID(v) })}>
             v${v.version}</button> ${v.current && html`<span class="dim">current</span>`}</td>
-          <td class="clip value">${preview(v)}</td><td class="clip">${nameOf(v.author ?? v.owner)}</td><td class="wide">${age(v.written, state.view?.at ?? 0)}</td>
+          <td class="clip value">${preview(v)}</td><td class="whole">${nameOf(v.author ?? v.owner)}</td><td class="wide">${age(v.written, state.view?.at ?? 0)}</td>
         </tr>`)}<//>
       <p class="dim">${cut && 'Older versions were dropped. '}A node keeps replaced values only until it restarts.</p>
     <//>`

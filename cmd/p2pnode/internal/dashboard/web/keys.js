@@ -63,7 +63,7 @@ function Row({ entry }) {
     <th scope="row" class="name"><button type="button" class="link ${entry.folder ? 'folder' : ''}" aria-label="Open ${key}" onClick=${open}><code>${name}</code></button></th>
     ${entry.folder ? html`<td colspan="6" class="dim">folder</td>` : html`
       <td class="clip value">${preview(entry)}</td>
-      <td class="wide clip">${nameOf(entry.owner)}</td>
+      <td class="wide whole">${nameOf(entry.owner)}</td>
       <td class="wide">${entry.version}</td>
       <td class="wide">${age(entry.written, now)}${entry.expires && html` <span class="dim">(${age(now, Date.parse(entry.expires))} left)</span>`}</td>
       <td>${winner ? html`<${Badge} status="lost">${winner.deleted ? 'deleted' : 'replaced'} by ${nameOf(winner.owner)}<//>`

@@ -10,8 +10,8 @@ export function Rings() {
   return rings && html`<${Panel} id="rings" title="Rings" note=${note} tools=${tools}>
     <${Table} label="Rings" head=${['Ring', 'Member', 'State', `Share with ${count(rings[0].replicas, 'replica')}`]} empty="No members.">${rings.flatMap((ring) =>
       ring.members.toSorted((a, b) => naturally(nameOf(a.id), nameOf(b.id))).map((m) => html`<tr key=${`${ring.name} ${m.id}`}>
-        <th scope="row" class="clip">${ring.name}</th>
-        <td class="clip">${nameOf(m.id)} <span class="dim">${m.zone}</span></td>
+        <th scope="row" class="whole">${ring.name}</th>
+        <td class="whole">${nameOf(m.id)} <span class="dim">${m.zone}</span></td>
         <td><${Badge} status=${m.health}>${m.health === 'up' ? m.state : m.health}<//></td>
         <td><span class="holders"><${Bar} parts=${[['info', m.partitions / ring.partitions]]} />${percent(m.partitions / ring.partitions)}</span></td>
       </tr>`))}<//>
@@ -22,7 +22,7 @@ export function Aggregates() {
   const all = state.view?.aggregates
   return all && html`<${Panel} id="aggregates" title="Aggregates" note="over the live members">
     <${Table} label="Aggregates" head=${['Gauge', 'Nodes', 'Sum', 'Mean', 'Min*', 'Max*']}>${all.map((a) => html`<tr key=${a.name}>
-      <th scope="row" class="clip">${a.name} ${a.estimated && html`<span class="dim">estimate</span>`}</th>
+      <th scope="row" class="whole">${a.name} ${a.estimated && html`<span class="dim">estimate</span>`}</th>
       <td>${a.count}</td><td>${amount(a.sum)}</td><td>${amount(a.mean)}</td><td class="wide">${amount(a.min)}</td><td class="wide">${amount(a.max)}</td>
     </tr>`)}<//>
   <//>`
@@ -37,8 +37,8 @@ export function Locks() {
       html`<${Badge} status=${v.status}>${nameOf(v.id)} ${v.status === 'alive' ? v.role : v.status}<//>`)}</p>
     <${Table} label="Locks" head=${['Lock', 'Holder', 'Value', 'Token', 'Waiting']}
         empty=${stale ? 'The holders are unknown until the voters have a leader.' : 'No lock is held.'}>${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
-      <th scope="row" class="clip">${lock.name}</th>
-      <td class="clip">${stale && html`<${Badge} status="warn">stale<//> `}${lock.holder ? nameOf(lock.holder) : 'free'}</td>
+      <th scope="row" class="whole">${lock.name}</th>
+      <td class="whole">${stale && html`<${Badge} status="warn">stale<//> `}${lock.holder ? nameOf(lock.holder) : 'free'}</td>
       <td class="clip" title=${lock.text}>${lock.text ? html`<code>${lock.text}</code>` : lock.value ? html`<i class="dim">binary</i>` : '–'}</td>
       <td>${lock.token ?? '–'}</td><td>${lock.waiters}</td>
     </tr>`)}<//>

@@ -110,7 +110,7 @@ export function Members() {
       const seen = member && !member.self && !state.unreachable ? member : null // what the viewed node reports of it now
       const live = seen && (seen.status === 'alive' || seen.status === 'suspect')
       return html`<tr key=${id} data-name=${name}>
-        <th scope="row" class="clip"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
+        <th scope="row" class="whole"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
         ${actions && html`<td>${process && html`<${ProcessActions} process=${process} />`}</td>`}
         <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : seen && seen.status !== status ? `seen ${seen.status}` : ''}</span></td>
         <td class="clip address ${actions ? 'extra' : ''}" title=${addrs.join('\n')}>

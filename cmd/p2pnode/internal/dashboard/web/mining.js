@@ -10,7 +10,7 @@ export function Mining() {
   const miners = state.view?.miners
   return miners && html`<${Panel} id="mining" title="Mining" note=${count(miners.length, 'miner')}>
     <${Table} label="Miners" head=${COLUMNS}>${miners.map((m) => html`<tr key=${m.node}>
-      <th scope="row" class="clip">${nameOf(m.node)}</th>
+      <th scope="row" class="whole">${nameOf(m.node)}</th>
       <td><${Badge} status=${m.state === 'waiting' ? 'warn' : m.state}>${m.state}<//></td>
       <td class="wide clip">${m.chain}</td><td class="wide">${m.height}</td>
       <td>${amount(m.rate)}</td><td class="wide">${m.workers}</td>

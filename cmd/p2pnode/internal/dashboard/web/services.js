@@ -26,11 +26,11 @@ export function Services() {
   const cut = rows.length < list.total && html`; the first ${rows.length} are shown, and <${Command} words="service ls" topic="" /> lists all`
   return html`<${Panel} id="services" title="Services" note=${html`${count(list.total, 'instance')}, ${list.healthy} healthy${cut}`}>
     <${Table} label="Services" head=${['Service', 'Node', 'Status', 'Address*', 'Tags*', 'Detail*']}>${rows.map((i) => html`<tr key=${`${i.node} ${i.id}`}>
-      <th scope="row" class="clip">${i.name} ${i.id !== i.name && html`<span class="dim">${i.id}</span>`}</th>
-      <td class="clip">${nameOf(i.node)}</td>
+      <th scope="row" class="whole">${i.name} ${i.id !== i.name && html`<span class="dim">${i.id}</span>`}</th>
+      <td class="whole">${nameOf(i.node)}</td>
       <td><${Badge} status=${i.status} /></td>
-      <td class="clip wide" title=${endpoint(i)}>${endpoint(i)}</td>
-      <td class="clip wide" title=${i.tags.join('\n')}>${i.tags.join(', ')}</td>
+      <td class="whole wide">${endpoint(i)}</td>
+      <td class="whole wide">${i.tags.join(', ')}</td>
       <td class="clip wide" title=${detail(i)}>${detail(i)}</td>
     </tr>`)}<//>
   <//>`

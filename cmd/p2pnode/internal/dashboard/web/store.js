@@ -113,8 +113,6 @@ function log(kind, text, { at = Date.now(), member, mark } = {}) {
   if (mark) state.marks = [...state.marks.slice(1 - MAX_EVENTS), { at, label: mark }]
 }
 
-const SHORT_NAME = 7 // after a longer name, the graph and the tables would cut off the mark
-
 /**
  * Adds the end of the peer ID to each name that several nodes have.
  * @param {NodeRow[]} rows
@@ -124,9 +122,7 @@ function distinguishNamesakes(rows) {
   const holders = new Map()
   for (const { name } of rows) holders.set(name, (holders.get(name) ?? 0) + 1)
   for (const row of rows) {
-    if (holders.get(row.name) === 1) continue
-    const mark = `(${row.id.slice(-6)})`
-    row.name = row.name.length <= SHORT_NAME ? `${row.name} ${mark}` : `${mark} ${row.name}`
+    if (holders.get(row.name) !== 1) row.name = `${row.name} (${row.id.slice(-6)})`
   }
 }
 

@@ -1,7 +1,7 @@
 // The convergence timeline: the share of the nodes that agree, the time that each write took, and faults.
 
 import { preview } from './entry.js'
-import { clock, count, duration } from './format.js'
+import { clock, count, duration, elide } from './format.js'
 import { hasExactTimes, hasLost, inOrder, isCurrent, knowsAllArrivals, timeTo } from './spread.js'
 import { nameOf, shownWrite, state, update, WINDOW } from './store.js'
 import { Drawing, html, line, Panel, Picker } from './widgets.js'
@@ -69,7 +69,7 @@ function draw(width, height) {
     <text class="caption" x=${LEFT + 6} y=${middle - 7}>nodes that agree</text>
     <text class="caption" x=${LEFT + 6} y=${middle + GAP + 6}>time for a write to reach 50 % and all nodes</text>
     ${marks.filter((mark) => mark.at > now - span).map(({ at, label }) => {
-      const text = label.slice(0, 20), wide = 6.5 * text.length, start = Math.min(x(at) - wide / 2, end - wide), fits = start > free
+      const text = elide(label, 20), wide = 6.5 * text.length, start = Math.min(x(at) - wide / 2, end - wide), fits = start > free
       if (fits) free = start + wide + 4
       return html`<g class="mark"><title>${label}</title><path d="M${x(at)} ${TOP - 5}V${bottom}" />
         ${fits && html`<text x=${start + wide / 2} y=${TOP - 9}>${text}</text>`}</g>`
@@ -127,7 +127,7 @@ function WriteDetails({ write }) {
 export function Timeline() {
   const write = shownWrite()
   const options = [...state.spread.writes.values()] // oldest first, so that a new write moves no other
-    .map(({ id, at, entry }) => [id, `${clock(at)} ${entry.key.slice(0, 60)} v${entry.version} by ${nameOf(entry.owner)}`])
+    .map(({ id, at, entry }) => [id, `${clock(at)} ${elide(entry.key, 60)} v${entry.version} by ${nameOf(entry.owner)}`])
   const tools = html`<${Picker} label="Write" value=${state.spread.writes.has(state.pinned) ? state.pinned : ''}
     options=${[...options, ['', 'the newest write']]} onPick=${showWrite} />`
   const { writes, total } = state.spread, cut = writes.size < total ? `; the latest ${writes.size} of ${count(total, 'write')}` : ''

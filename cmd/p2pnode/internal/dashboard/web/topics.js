@@ -33,7 +33,7 @@ export function Topics() {
     <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders', 'Link']} empty="Waiting for the node…">${topics.map((t) => {
       const held = own.find(({ topic }) => topic === t.topic), shown = t.topic === currentTopic()
       return html`<tr key=${t.topic} aria-current=${shown}>
-        <th scope="row" class="clip">${held ? html`<button type="button" class="link" onClick=${() => shown || select({ topic: t.topic })}>${t.topic}</button>` : t.topic}</th>
+        <th scope="row" class="whole">${held ? html`<button type="button" class="link" onClick=${() => shown || select({ topic: t.topic })}>${t.topic}</button>` : t.topic}</th>
         <td>${held ? held.keys.toLocaleString('en') : html`<span class="dim">not joined</span>`}</td>
         <td class="wide">${held ? bytes(held.bytes) : '–'}</td>
         <td class="wrap">${holders(t)}</td>

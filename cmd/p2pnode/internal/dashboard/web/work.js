@@ -25,7 +25,7 @@ function CellMap({ job: { slots = [], range, total } }) {
  */
 function Results({ job: { id, found, results, exec } }) {
   return found?.length ? html`<${Table} label="Results" head=${['Nonce', exec ? 'Value' : 'Hash', 'Worker*']}>${found.map((f) => html`<tr>
-      <th scope="row">${f.nonce}</th><td class="wrap"><code>${f.value ?? (exec ? '–' : f.hash)}</code></td><td class="wide clip">${nameOf(f.worker)}</td>
+      <th scope="row">${f.nonce}</th><td class="wrap"><code>${f.value ?? (exec ? '–' : f.hash)}</code></td><td class="wide whole">${nameOf(f.worker)}</td>
     </tr>`)}<//>
     ${results > found.length && html`<p class="dim">
       These are the first ${found.length}. <${Command} words="work results ${id.slice(0, 8)}" /> prints all of them.</p>`}` : null
