@@ -8,7 +8,7 @@ import { eventually, holdBack, Lab, press, shows, skip, untilWatching } from './
 describe('a testnet with faults', { skip }, () => {
   const lab = new Lab()
   const LOSER = `pink-${'x'.repeat(150)}`
-  let page
+  let page, outsider
 
   const node = (name) => `#graph .node[data-name=${name}]`
   const names = (selector) => page.locator(selector).evaluateAll((all) => all.map((e) => e.dataset.name))
@@ -120,12 +120,30 @@ describe('a testnet with faults', { skip }, () => {
 
   test('says that it does not measure the arrival at a member from outside the testnet', async () => {
     const [bootstrap] = (await lab.cli('--node n1 id --addrs')).split('\n')
-    const outsider = lab.spawn(['run', '--home', join(lab.dir, 'mine'), '--name', 'mine', '--network', 'testnet-default', '--profile', 'local',
+    outsider = lab.spawn(['run', '--home', join(lab.dir, 'mine'), '--name', 'mine', '--network', 'testnet-default', '--profile', 'local',
       '--listen', '/ip4/127.0.0.1/tcp/0', '--bootstrap', bootstrap, '--log-level', 'error'])
     await shows(page, '#members tr[data-name=mine]', 'alive')
     await lab.cli('--node n1 state set joined yes')
     await select('joined', 1, 'n1')
     await shows(page, `${node('mine')}:not(.lacks) .after`, 'not measured')
+  })
+
+  test('draws the connections of a member from outside as working during a split, and names it as a bridge', async () => {
+    const apart = await eventually(async () => {
+      const { peers } = JSON.parse(await lab.cli(['--home', join(lab.dir, 'mine'), 'peers', '--json']))
+      assert.ok(peers.length > 1)
+      return peers.find(({ name }) => ['n1', 'n2', 'n4', 'n5'].includes(name)).name
+    })
+    await lab.cli(`testnet partition ${apart}`)
+    await shows(page, '#partition', apart)
+    const { place, cut } = await page.evaluate((selector) => ({
+      place: document.querySelector(selector).getAttribute('transform').slice('translate('.length, -1),
+      cut: document.querySelector('.drawing .edge.cut').getAttribute('d'),
+    }), node('mine'))
+    assert.ok(!cut.split(/[ML]/).includes(place), 'a cut connection ends at the member')
+    await shows(page, '#partition', 'Bridged by mine')
+    await shows(page, `${node('mine')} text`, 'bridge')
+    await lab.cli('testnet heal')
     await outsider.stop()
   })
 

@@ -1,6 +1,7 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
 import { count, duration, elide } from './format.js'
+import { bridges, groupsByID, isCut } from './partition.js'
 import { hasLost, inOrder, isCurrent, knowsAllArrivals } from './spread.js'
 import { currentTopic, hasEnded, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
@@ -18,13 +19,11 @@ const MAX_CIRCLE = 16 // up to so many nodes are nearly all connected to each ot
  * @typedef {import('./store.js').NodeRow} NodeRow
  */
 
-/** Returns each node's side of the partition, from -1 to 1, or 0 if there is none. */
+/** Returns each node's side of the partition, from -1 to 1, or 0 if there is none. Members from outside stand after the first group. */
 function sides() {
-  const groups = state.network?.faults.partition ?? []
-  return new Map(state.nodes.map(({ id, name }) => {
-    const i = groups.findIndex((group) => group.includes(name))
-    return [id, i < 0 || groups.length < 2 ? 0 : 2 * i / (groups.length - 1) - 1]
-  }))
+  const groups = groupsByID(), place = (/** @type {NodeRow} */ row) => groups.get(row.id) ?? 0.5
+  const places = [...new Set(state.nodes.map(place))].sort((a, b) => a - b)
+  return new Map(state.nodes.map((row) => [row.id, places.length < 2 ? 0 : 2 * places.indexOf(place(row)) / (places.length - 1) - 1]))
 }
 
 /**
@@ -32,7 +31,7 @@ function sides() {
  * @param {Map<string, number>} side
  */
 function edges(side) {
-  const { network, view, unreachable, agreement } = state, topic = currentTopic()
+  const { network, view, unreachable, agreement } = state, topic = currentTopic(), groups = groupsByID()
   if (unreachable && !(network && agreement)) return [] // no node reports them
   const ends = network?.nodes ?? (view ? [{ id: view.status.node.id, links: view.peers }] : [])
   const ended = new Set(state.nodes.filter((n) => hasEnded(n.process)).map((n) => n.id)) // its peers notice only later
@@ -41,7 +40,7 @@ function edges(side) {
   for (const { id, links } of ends) {
     for (const link of links.filter((l) => side.has(l.id) && side.has(id) && !ended.has(l.id))) {
       const [source, target] = [id, link.id].sort()
-      const kind = side.get(id) !== side.get(link.id) ? 'cut' : link.path === 'relay' ? 'relay' : link.mesh?.includes(topic) ? 'mesh' : 'direct'
+      const kind = isCut(groups, id, link.id) ? 'cut' : link.path === 'relay' ? 'relay' : link.mesh?.includes(topic) ? 'mesh' : 'direct'
       if (kind !== 'direct' || !all.has(source + target)) all.set(source + target, { source, target, kind })
     }
   }
@@ -137,14 +136,15 @@ function arrivalText(write, id) {
  * @param {number} r its radius
  * @param {{key: string, delay: number, text: string} | undefined} arrival of the shown write
  * @param {boolean} unmeasured the node may have the shown write, although there is no arrival
+ * @param {boolean} bridge it connects the sides of a partition
  */
-function glyph(row, r, arrival, unmeasured) {
+function glyph(row, r, arrival, unmeasured, bridge) {
   const { name, status, member } = row
   const [tone, symbol] = look(status), labelled = state.nodes.length <= MAX_LABELS
   const phi = status === 'alive' || status === 'suspect' ? Math.min((member?.phi ?? 0) / SUSPECT_PHI, 1) : 0
   const size = member?.self && !labelled ? r + 3 : r
   return html`
-    <title>${name}: ${status}${unmeasured && '; the arrival of the write is not measured'}</title>
+    <title>${name}: ${status}${bridge && '; a bridge across the partition'}${unmeasured && '; the arrival of the write is not measured'}</title>
     ${behindNAT(row) && html`<circle class="nat" r=${size + (labelled ? 8 : 3)} />`}
     <circle class="disc ${tone} ${member?.self ? 'self' : ''}" r=${size} />
     ${arrival && html`<g key=${arrival.key} class="arrival" style=${{ '--delay': `${arrival.delay}ms` }}>
@@ -156,6 +156,7 @@ function glyph(row, r, arrival, unmeasured) {
     ${phi > 0.15 && html`<circle class="phi" r=${size + 4} pathLength="1" stroke-dasharray="${phi} 1" transform="rotate(-90)" />`}
     ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" font-size=${Math.min(13.5, 2.2 * r / name.length)} y="4.5">${name}</text>`
       : html`<text class="name outside" y=${-r - 8}>${elide(name, 16)}</text>`)}
+    ${bridge && html`<text class="after unmeasured" y=${-r - 23}>bridge</text>`}
     ${status !== 'alive' && html`<g class="flag ${tone}" transform=${labelled ? `translate(${0.8 * r} ${-0.8 * r})` : null}>
       <circle r=${labelled ? 8 : r} /><text y="4">${symbol}</text></g>`}`
 }
@@ -232,6 +233,7 @@ export class Graph extends Component {
 
   render() {
     const { shown, frozen } = this.state, { nodes } = state, side = sides(), write = shownWrite(), arrivals = this.arrivals()
+    const bridging = bridges()
     this.edges = edges(side)
     this.layout.arrange(side, this.edges, !frozen && !matchMedia('(prefers-reduced-motion: reduce)').matches)
     const kinds = { all: ['direct', 'cut', 'relay', 'mesh'], direct: ['direct', 'mesh'], mesh: ['mesh'] }[shown] ?? []
@@ -243,7 +245,7 @@ export class Graph extends Component {
         ${nodes.map((row) => {
           const arrival = arrivals.get(row.id), unmeasured = write !== undefined && !arrival && !isMeasured(row, write)
           return html`<g key=${row.id} class="node ${write && !arrival && !unmeasured ? 'lacks' : ''}" data-id=${row.id} data-name=${row.name}
-            onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrival, unmeasured)}</g>`
+            onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrival, unmeasured, bridging.includes(row.id))}</g>`
         })}`
     }
     const present = new Set(this.edges.map((e) => e.kind))

@@ -13,11 +13,12 @@ import { KeyList } from './keys.js'
 import { Aggregates, Locks, Rings } from './layers.js'
 import { MemberDetails, Members } from './members.js'
 import { Mining } from './mining.js'
+import { bridges } from './partition.js'
 import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
 import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
-import { agreeing, currentTopic, partitionText, state, subscribe, update } from './store.js'
+import { agreeing, currentTopic, nameOf, partitionText, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
 import { Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
@@ -74,9 +75,10 @@ function Header() {
 function Notices() {
   const { view, network, unreachable, query } = state, problems = unreachable ? [] : view?.status.problems ?? []
   const hint = unreachable?.hint ?? (network?.nodes.length ? 'Choose another node under “seen from”.' : '')
-  const split = partitionText(network?.faults.partition ?? null)
+  const split = partitionText(network?.faults.partition ?? null), bridging = bridges().map(nameOf).join(', ')
   return html`
-    ${split && html`<p class="notice bad" id="partition" role="status"><b>Partitioned:</b> ${split}</p>`}
+    ${split && html`<p class="notice bad" id="partition" role="status"><b>Partitioned:</b> ${split}${bridging && html`<br />
+      <b>Bridged by ${bridging}:</b> the partition does not apply to members from outside the testnet, so writes still cross it.`}</p>`}
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
       <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail.replace(/\.$/, '')}.</b>
       ${view && ` Its data is ${age(view.at, Date.now())} old.`}${` ${sentence(hint)}`}</p>`}
