@@ -32,8 +32,11 @@ type slot struct {
 }
 
 // readJobs returns up to limit jobs: the running ones, and then the others, newest first.
-func readJobs(ctx context.Context, c *api.Client, limit int) (jobs []job, total int) {
-	all, _ := c.Jobs(ctx)
+func readJobs(ctx context.Context, c *api.Client, limit int) (jobs []job, total int, err error) {
+	all, err := c.Jobs(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
 	var running, ended []job
 	for _, j := range slices.Backward(all) {
 		results := len(j.Found)
@@ -54,7 +57,7 @@ func readJobs(ctx context.Context, c *api.Client, limit int) (jobs []job, total 
 			running = append(running, detailed)
 		}
 	}
-	return append(running, ended...)[:min(len(all), limit)], len(all)
+	return append(running, ended...)[:min(len(all), limit)], len(all), nil
 }
 
 // slotsOf returns the map of a job with the given number of cells. It ignores malformed records.

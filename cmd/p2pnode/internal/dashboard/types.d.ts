@@ -54,7 +54,7 @@ interface AccessList { mode: string, open_members?: string[], held: boolean, rol
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
   consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList, miners?: Miner[]
-  job_count: number, ring_count: number
+  job_count: number, ring_count: number, topic_missing?: boolean, jobs_error?: Failure, locks_error?: Failure
   services?: { items: ServiceInstance[], total: number, healthy: number }
 }
 

@@ -41,6 +41,11 @@ type view struct {
 
 	JobCount  int `json:"job_count"` // Jobs and Rings may hold only the first ones
 	RingCount int `json:"ring_count"`
+
+	// These say why a part is empty, so that the page does not report that there is nothing.
+	TopicMissing bool     `json:"topic_missing,omitempty"` // the node has not joined the selected topic
+	JobsError    *failure `json:"jobs_error,omitempty"`
+	LocksError   *failure `json:"locks_error,omitempty"`
 }
 
 // pollView sends the event view or unreachable on every poll.
@@ -81,14 +86,17 @@ func (f *feed) readView(ctx context.Context, c *api.Client) (v view, err error) 
 	v.Ready = err == nil
 
 	// An error from here on means that the feature is off, or that the node is too old to have it.
-	v.Digest, _ = c.Digest(ctx)
+	v.Digest, err = c.Digest(ctx)
+	v.TopicMissing = hasCode(err, node.CodeUnknownTopic)
 	if all, err := c.Topics(ctx); err == nil {
 		v.Topics = all.Topics
 	}
 	if list, err := c.Access(ctx); err == nil {
 		v.Access = &list
 	}
-	v.Jobs, v.JobCount = readJobs(ctx, c, f.rows("jobs", fewJobs))
+	if v.Jobs, v.JobCount, err = readJobs(ctx, c, f.rows("jobs", fewJobs)); err != nil {
+		v.JobsError = new(failureOf(err))
+	}
 	v.Rings, v.RingCount = readRings(ctx, c, f.rows("rings", fewRings))
 	if v.Ready {
 		v.Services = readServices(ctx, c)
@@ -98,7 +106,9 @@ func (f *feed) readView(ctx context.Context, c *api.Client) (v view, err error) 
 	v.Aggregates = slices.DeleteFunc(v.Aggregates, func(a api.Aggregate) bool { return a.Name == aggregate.Members }) // built in
 	if group, err := c.Consensus(ctx); err == nil && len(group.Voters) > 0 {
 		v.Consensus = &group
-		v.Locks, _ = c.Locks(ctx, false)
+		if v.Locks, err = c.Locks(ctx, false); err != nil {
+			v.LocksError = new(failureOf(err))
+		}
 	}
 	if check, err := c.LastNetcheck(ctx); err == nil {
 		v.Netcheck = &check

@@ -164,6 +164,18 @@ describe('the dashboard', { skip }, () => {
     await other.close()
   })
 
+  test('says that the viewed node lacks the topic, and leads back', async () => {
+    const other = await lab.open(dashboard)
+    await other.getByLabel('Topic', { exact: true }).selectOption('bulk')
+    await other.getByLabel('Seen from').selectOption('n2')
+    await shows(other, '#missing-topic', 'n2 has not joined the topic bulk')
+    await shows(other, '#jobs', /cannot be read.*bulk/)
+    assert.deepEqual(await other.locator('[aria-label=Topic] option').allTextContents(), ['main', 'bulk (not joined)'])
+    await press(other, 'Show topic main')
+    await shows(other, '#keys tr', 'app/')
+    await other.close()
+  })
+
   test('lists a key on one page only, whichever node rewrites it', async () => {
     await lab.load('n1', 'main', Array.from({ length: 102 }, (_, i) => `paged/${100 + i}`))
     const ids = new Map()

@@ -1,6 +1,6 @@
 // Rings, aggregates and locks. Each has a panel only while it is in use.
 
-import { amount, count, naturally, percent } from './format.js'
+import { amount, count, naturally, percent, sentence } from './format.js'
 import { partOf } from './lists.js'
 import { nameOf, state } from './store.js'
 import { Badge, Bar, html, Panel, Table } from './widgets.js'
@@ -28,6 +28,16 @@ export function Aggregates() {
   <//>`
 }
 
+/**
+ * Says why no lock is listed.
+ * @param {boolean} stale
+ */
+function noLocks(stale) {
+  const failure = state.view?.locks_error
+  if (stale) return 'The holders are unknown until the voters have a leader.'
+  return failure ? sentence(`The locks cannot be read: ${failure.detail}`) : 'No lock is held.'
+}
+
 export function Locks() {
   const group = state.view?.consensus, locks = state.view?.locks ?? []
   const stale = group?.state !== 'ready' // only a leader frees a lock whose time to live has passed
@@ -36,7 +46,7 @@ export function Locks() {
     <p class="voters"><span class="dim">voters</span>${group.voters.map((v) =>
       html`<${Badge} status=${v.status}>${nameOf(v.id)} ${v.status === 'alive' ? v.role : v.status}<//>`)}</p>
     <${Table} label="Locks" head=${['Lock', 'Holder', 'Value', 'Token', 'Waiting']}
-        empty=${stale ? 'The holders are unknown until the voters have a leader.' : 'No lock is held.'}>${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
+        empty=${noLocks(stale)}>${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
       <th scope="row" class="whole">${lock.name}</th>
       <td class="whole">${stale && html`<${Badge} status="warn">stale<//> `}${lock.holder ? nameOf(lock.holder) : 'free'}</td>
       <td class="clip" title=${lock.text}>${lock.text ? html`<code>${lock.text}</code>` : lock.value ? html`<i class="dim">binary</i>` : '–'}</td>

@@ -20,7 +20,7 @@ import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
 import { agreeing, currentTopic, nameOf, partitionText, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
-import { Topics } from './topics.js'
+import { MissingTopic, TopicPicker, Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
 import { Badge, Copy, html, Picker } from './widgets.js'
 import { Jobs } from './work.js'
@@ -44,7 +44,6 @@ function Verdict() {
 
 function Header() {
   const { view, network, query, unreachable } = state, status = view?.status, { most, of } = agreeing()
-  const topics = status?.topics.map((t) => t.topic).filter((topic) => topic !== 'members') ?? []
   return html`<header class="top">
     <h1 class="brand"><img src="icon.svg" alt="" />p2pnode</h1>
     ${state.session && html`<nav>
@@ -56,8 +55,7 @@ function Header() {
       ${network ? html`<label><span class="dim">seen from </span><${Picker} label="Seen from" value=${query.node}
           options=${(network.names.length > 0 ? network.names : [query.node]).map((name) => [name, name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
         : status && html`<b id="node-name">${status.node.name}</b>`}
-      ${topics.length > 1 && html`<label><span class="dim">topic </span><${Picker} label="Topic" value=${currentTopic()}
-          options=${topics.map((t) => [t, t])} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`}
+      <${TopicPicker} />
       ${status && html`<code class="dim wide" title=${status.node.id}>${shortID(status.node.id)}</code>`}
       ${status?.addrs?.length ? html`<span class="wide"><${Copy} text=${status.addrs[0]}>Copy address<//></span>` : null}
       ${state.session?.write === false && html`<span class="badge plain" title="Start the dashboard with --write to make changes.">read-only</span>`}
@@ -82,6 +80,7 @@ function Notices() {
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
       <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail.replace(/\.$/, '')}.</b>
       ${view && ` Its data is ${age(view.at, Date.now())} old.`}${` ${sentence(hint)}`}</p>`}
+    <${MissingTopic} />
     ${!unreachable && servicesDown().length > 0 && html`<p class="notice bad" id="services-down" role="status">
       <b>No healthy instance:</b> ${servicesDown().join(', ')}</p>`}
     ${problems.length > 0 && html`<details class="notice ${problems.some((p) => p.level === 'error') ? 'bad' : 'warn'}" id="problems" open>

@@ -1,9 +1,10 @@
 // The topics and their holders.
 
 import { bytes, count, naturally } from './format.js'
+import { Command } from './lists.js'
 import { report, request, select } from './server.js'
 import { currentTopic, nameOf, state, update } from './store.js'
-import { Badge, copy, field, html, Panel, Table } from './widgets.js'
+import { Badge, copy, field, html, Panel, Picker, Table } from './widgets.js'
 
 /** @param {Topic} topic */
 function holders(topic) {
@@ -26,8 +27,29 @@ async function copyLink(button, topic) {
   await copy(button, link, link)
 }
 
+/** Returns the topics that the viewed node has joined. */
+const joined = () => state.view?.status.topics.filter((t) => t.topic !== 'members') ?? []
+
+/** Selects a topic, if there is a choice. The selected one is listed even if the viewed node lacks it. */
+export function TopicPicker() {
+  const options = joined().map(({ topic }) => [topic, topic]), current = currentTopic()
+  if (state.view?.topic_missing) options.push([current, `${current} (not joined)`])
+  return options.length > 1 && html`<label><span class="dim">topic </span><${Picker} label="Topic" value=${current}
+    options=${options} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`
+}
+
+/** Explains why the page is empty while the viewed node lacks the selected topic. */
+export function MissingTopic() {
+  const { view, unreachable } = state, topic = currentTopic()
+  if (!view?.topic_missing || unreachable) return null
+  const first = view.status.state.topic
+  return html`<p class="notice warn" id="missing-topic" role="status">
+    <b>${view.status.node.name} has not joined the topic ${topic}.</b> <${Command} words="topics join ${topic}" topic="" /> joins it.${' '}
+    <button type="button" onClick=${() => select({ topic: '' })}>Show topic ${first}</button></p>`
+}
+
 export function Topics() {
-  const own = state.view?.status.topics.filter((t) => t.topic !== 'members') ?? []
+  const own = joined()
   const topics = state.view?.topics ?? own
   return html`<${Panel} id="topics" title="Topics" note=${state.view && `${count(topics.length, 'topic')}; the totals include p2pnode's internal keys`}>
     <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders', 'Link']} empty="Waiting for the node…">${topics.map((t) => {

@@ -1,6 +1,6 @@
 // The jobs, with their progress and workers.
 
-import { amount, count, duration, percent } from './format.js'
+import { amount, count, duration, percent, sentence } from './format.js'
 import { Command, partOf } from './lists.js'
 import { nameOf, state, update } from './store.js'
 import { Badge, Bar, html, Panel, Table } from './widgets.js'
@@ -75,10 +75,17 @@ function JobRow({ job }) {
   </li>`
 }
 
+/** Says why no job is listed. */
+function noJobs() {
+  const { view } = state
+  if (!view) return 'Waiting for the node…'
+  if (view.jobs_error) return sentence(`The jobs cannot be read: ${view.jobs_error.detail}`)
+  return html`No jobs. <code>p2pnode work submit</code> shares one out among the nodes.`
+}
+
 export function Jobs() {
   const jobs = state.view?.jobs ?? [], { note, tools } = partOf('job', jobs.length, state.view?.job_count ?? 0, 'work ls')
-  return html`<${Panel} id="jobs" title="Work" tools=${tools}
-      note=${jobs.length > 0 ? note : html`No jobs. <code>p2pnode work submit</code> shares one out among the nodes.`}>
+  return html`<${Panel} id="jobs" title="Work" tools=${tools} note=${jobs.length > 0 ? note : noJobs()}>
     ${jobs.length > 0 && html`<ul>${jobs.map((job) => html`<${JobRow} key=${job.id} job=${job} />`)}</ul>`}
   <//>`
 }
