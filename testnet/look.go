@@ -2,13 +2,16 @@ package testnet
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -124,8 +127,19 @@ func (l Layout) node(pn PlannedNode) Node {
 	}
 	if p, err := l.Process(pn.Name); err == nil {
 		n.State, n.PID, n.API, n.Paused = StateSilent, p.PID, l.Socket(pn.Name), p.paused()
+	} else {
+		n.Left = stoppedCleanly(n.Home)
 	}
 	return n
+}
+
+// stoppedCleanly reports whether the last process in home has emptied its lock file, which a killed one cannot do.
+func stoppedCleanly(home string) bool {
+	lock, err := node.ReadLock(home)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false // no node has run there, or its files were removed
+	}
+	return lock.PID == 0
 }
 
 // count sets Agrees for each node that is up: the number of nodes that have the same state on every topic.

@@ -61,7 +61,7 @@ func (r Report) WriteText(w io.Writer) error {
 		if r.Took > 0 {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\n", n.Name, shortID(n.ID), n.Address, tilde(n.API), n.PID)
 		} else {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, shortID(n.ID), n.State,
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, shortID(n.ID), n.stateText(),
 				unless(n.State == StateKilled, n.PID), r.alive(n), r.agrees(n), shortDigest(n.digest()))
 		}
 	}
@@ -77,10 +77,13 @@ func (r Report) WriteText(w io.Writer) error {
 }
 
 func (r Report) summary() string {
-	up, most := 0, Node{}
+	up, running, most := 0, 0, Node{} // a node that is paused or silent is running, but is not known to agree
 	for _, n := range r.Nodes {
 		if n.State == StateUp {
 			up++
+		}
+		if n.State != StateKilled {
+			running++
 		}
 		if n.Agrees > most.Agrees {
 			most = n
@@ -97,7 +100,7 @@ func (r Report) summary() string {
 		return fmt.Sprintf("testnet %q: none of %d nodes up", r.Name, len(r.Nodes))
 	default:
 		return fmt.Sprintf("testnet %q: %d of %d nodes up, %d of %d agree on all topics and on the members (digest %s)",
-			r.Name, up, len(r.Nodes), most.Agrees, up, digest)
+			r.Name, up, len(r.Nodes), most.Agrees, running, digest)
 	}
 }
 
@@ -130,6 +133,16 @@ func (n Node) contact() []string {
 		lines = append(lines, "web   "+n.WebSocket)
 	}
 	return lines
+}
+
+func (n Node) stateText() string {
+	switch {
+	case n.Paused:
+		return "paused"
+	case n.Left:
+		return "left"
+	}
+	return string(n.State)
 }
 
 func (r Report) alive(n Node) string {

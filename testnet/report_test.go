@@ -75,6 +75,19 @@ n3    -          killed  -     -      -       -
 	require.Contains(t, text(t, r), `testnet "default": none of 1 nodes up`)
 }
 
+func TestStatusCountsAPausedNodeButNotOneThatHasLeft(t *testing.T) {
+	r := sample()
+	r.Nodes[1] = Node{Name: "n2", State: StateSilent, PID: 4102, Paused: true}
+	r.Nodes[2].Left = true
+	count(r.Nodes)
+	require.Equal(t, `testnet "default": 1 of 3 nodes up, 1 of 2 agree on all topics and on the members (digest f40a…0010)
+NODE  ID         STATE   PID   ALIVE  AGREES  DIGEST
+n1    12D3…979C  up      4101  2/3    1       f40a…0010
+n2    -          paused  4102  -      -       -
+n3    -          left    -     -      -       -
+`, text(t, r))
+}
+
 func TestJSONReportHasOneLinePerNode(t *testing.T) {
 	var b bytes.Buffer
 	r := sample()

@@ -65,7 +65,7 @@ type NodeState string
 const (
 	StateUp     NodeState = "up"     // the process is running and its API responds
 	StateSilent NodeState = "silent" // the process is running, but its API does not respond
-	StateKilled NodeState = "killed" // there is no process
+	StateKilled NodeState = "killed" // there is no process; see Node.Left
 )
 
 // Node is the current status of one node of a testnet.
@@ -86,6 +86,7 @@ type Node struct {
 	WebSocket string `json:"websocket,omitempty"` // multiaddr for browsers, with /p2p/; "" without Options.Browsers
 
 	Paused bool `json:"paused,omitempty"` // Pause has stopped the process; State is then StateSilent
+	Left   bool `json:"left,omitempty"`   // the node has stopped cleanly; State is then StateKilled
 }
 
 // Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.

@@ -93,13 +93,12 @@ func stateOf(n testnet.Node) string {
 	switch {
 	case n.Paused:
 		return "paused"
-	case n.State != testnet.StateKilled:
-		return "silent"
-	}
-	if lock, _ := node.ReadLock(n.Home); lock.API != "" { // a node that stops cleanly empties this file
+	case n.Left:
+		return "left"
+	case n.State == testnet.StateKilled:
 		return "killed"
 	}
-	return "left"
+	return "silent"
 }
 
 // follow watches a node's state until ctx ends, and returns its client. It returns nil if the node no longer exists.

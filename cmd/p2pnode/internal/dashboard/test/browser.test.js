@@ -320,6 +320,8 @@ describe('the dashboard', { skip }, () => {
   test('pauses a node, and sets delay and loss', async () => {
     await press(page, 'Pause n3')
     await shows(page, member('n3'), 'paused')
+    await shows(page, '#agreement', '2/3 agree')
+    assert.match(await lab.cli('testnet status --timeout 2m'), /\d of 3 agree.*^n3 .* paused /ms)
     await press(page, 'Resume n3')
     await page.getByRole('button', { name: 'Pause n3' }).waitFor()
     await page.getByLabel('Delay').selectOption('10')

@@ -104,6 +104,7 @@ describe('a testnet with faults', { skip }, () => {
     await shows(page, '#members tr[data-name=n4] .badge.plain', 'left')
     await shows(page, `${node('n4')} title`, 'n4: left')
     assert.doesNotMatch(await page.innerText('#events'), /kill n4/)
+    assert.match(await lab.cli('testnet status --timeout 2m'), /^n4 .* left /m)
   })
 
   test('does not credit a replaced write to a node that was down', async () => {
