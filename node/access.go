@@ -219,7 +219,7 @@ func (n *Node) checkAdmitted(ctx context.Context, r *feature.Report) error {
 		return nil
 	}
 	list, err := n.replica.Access(ctx)
-	c := feature.Check{Name: "access", Status: CheckFail, Detail: "the node has only just been admitted"}
+	c := feature.Check{Name: "access", Status: CheckFail, Code: CodeNotAdmitted, Detail: "the node has only just been admitted"}
 	for _, p := range n.accessOrReaderProblems(list) {
 		c.Detail, c.Hint = p.Detail, p.Hint
 	}

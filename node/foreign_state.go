@@ -16,13 +16,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
 	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/members"
 	"github.com/p2pnode/p2pnode/node/internal/topics"
 )
 
 // networkData names the files in the data directory that belong to one network.
 var networkData = []string{
 	join.PeersFile, secretFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
-	storeFile + ".redo", storeFile + ".log", storeFile,
+	members.LastSeenFile, storeFile + ".redo", storeFile + ".log", storeFile,
 }
 
 func (c *Config) networkFiles() admission.Files {

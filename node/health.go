@@ -66,6 +66,33 @@ func (n *Node) Health(ctx context.Context) []Check {
 	return checks
 }
 
+// HealthOfAll is Health, followed by a check named "member" for each other member that has failing checks or is not alive, and one
+// named "members" that counts the rest. It reads what the members have published, and asks none of them.
+//
+// A member fails if it has a failing check, or is dead or absent. One that is suspected or has left only causes a warning, and so
+// does a dead one in an open network.
+func (n *Node) HealthOfAll(ctx context.Context) []Check {
+	checks := n.Health(ctx)
+	if checks[0].Name == "started" && checks[0].Status == CheckFail {
+		return checks
+	}
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	others, err := n.monitor.OthersChecks(ctx)
+	if err != nil {
+		return append(checks, stoppedCheck(err))
+	}
+	return append(checks, others...)
+}
+
+// reportIfReady returns the findings that the node publishes. A node that is starting has none.
+func (n *Node) reportIfReady(ctx context.Context) (feature.Report, error) {
+	if !feature.Closed(n.ready) {
+		return feature.Report{}, nil
+	}
+	return n.report(ctx, true)
+}
+
 // diagnose returns the health checks, and the problems of a node that has started.
 func (n *Node) diagnose(ctx context.Context) ([]Check, []feature.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
@@ -96,14 +123,14 @@ func (n *Node) syncSources() join.Sources {
 
 // stoppedCheck is the only result when the replica does not respond.
 func stoppedCheck(err error) Check {
-	return Check{Name: "started", Status: CheckFail, Detail: fmt.Sprintf("the node is not responding: %v", err)}
+	return Check{Name: "started", Status: CheckFail, Code: CodeNotReady, Detail: fmt.Sprintf("the node is not responding: %v", err)}
 }
 
 func (n *Node) startedCheck() feature.Check {
 	if feature.Closed(n.ready) {
 		return feature.Check{Name: "started", Status: CheckOK, Detail: "for " + feature.FormatDuration(time.Since(n.info.Started))}
 	}
-	c := feature.Check{Name: "started", Status: CheckFail, Detail: "the node is starting"}
+	c := feature.Check{Name: "started", Status: CheckFail, Code: CodeNotReady, Detail: "the node is starting"}
 	if feature.Closed(n.replica.AwaitingList()) {
 		c.Detail = "this authority has lost its access list, and waits for a member's copy"
 		c.Hint = "name a member in network.bootstrap; if none is left, run 'p2pnode restore FILE', or start it with --new-access-list"
@@ -123,7 +150,7 @@ func (n *Node) ownKeyCheck() feature.Check {
 
 // keyCheck verifies that the next start will be able to load the identity file and will find the same key.
 func keyCheck(file string, self peer.ID) feature.Check {
-	c := feature.Check{Name: "identity", Status: CheckFail}
+	c := feature.Check{Name: "identity", Status: CheckFail, Code: CodeKeyUnreadable}
 	key, err := LoadIdentity(file)
 	var fault *Error
 	switch {
@@ -141,7 +168,7 @@ func keyCheck(file string, self peer.ID) feature.Check {
 		c.Detail, c.Hint = file+" contains a different key from the one this node is using", "restore it from a backup"
 		return c
 	}
-	c.Status, c.Detail = CheckOK, "key readable"
+	c.Status, c.Code, c.Detail = CheckOK, "", "key readable"
 	if info, err := os.Stat(file); err == nil {
 		c.Detail += fmt.Sprintf(", mode %04o", info.Mode().Perm())
 	}

@@ -24,6 +24,24 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/members"
 )
 
+// MemberAbsent is the Status of a permanent member of a private network that has been gone for longer than
+// MembershipConfig.ForgetAfter. Only its ID, Name, ReadOnly and Heard are set. Heard is zero if neither this node nor an authority
+// has recorded it.
+const MemberAbsent = members.Absent
+
+// Member is a member of the network, with its health.
+type Member struct {
+	replica.Member
+	// Failing holds the error codes of the failing health checks that a running member has published, at most 8; see Explain.
+	Failing []string
+}
+
+// Members returns the members of replica.Replica.Members, followed by the absent ones. Errors: replica.ErrStopped and that of ctx.
+func (n *Node) Members(ctx context.Context) ([]Member, error) {
+	all, err := n.monitor.List(ctx)
+	return convert(all, func(m members.Member) Member { return Member(m) }), err
+}
+
 // followRecords passes the addresses that members publish to discovery and NAT traversal, and reacts to their tags and coordinates.
 func (n *Node) followRecords(ctx context.Context) error {
 	members, err := n.replica.Topic(wire.Members)

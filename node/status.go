@@ -32,7 +32,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.Members, s.Trust = MemberCount(members.Count(r.Members)), n.trust(r.Members)
+	s.Members, s.Trust = MemberCount(members.Count(slices.Concat(r.Members, r.Absent))), n.trust(r.Members)
 	if s.State, err = n.topicStatus(ctx); err != nil {
 		return Status{}, err
 	}

@@ -77,7 +77,7 @@ type Bootstrap struct {
 }
 
 // MemberCount counts members by status.
-type MemberCount struct{ Alive, Suspect, Dead, Left int }
+type MemberCount struct{ Alive, Suspect, Dead, Left, Absent int }
 
 // Trust counts the live members that are configured with an authority. While an authority is being replaced, it shows how
 // many nodes still need a restart.

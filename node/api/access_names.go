@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // namedMembers returns the members, including those of the access list that have a name but no state on this node.
@@ -32,7 +33,7 @@ func (s *Server) namedMembers(ctx context.Context) ([]replica.Member, error) {
 			continue
 		}
 		if id := replica.PeerOf(r.Owner); !known[id] {
-			members = append(slices.Clip(members), replica.Member{ID: id, Name: r.Name, Status: "absent"})
+			members = append(slices.Clip(members), replica.Member{ID: id, Name: r.Name, Status: node.MemberAbsent})
 		}
 	}
 	return members, nil

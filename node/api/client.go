@@ -119,6 +119,11 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 	return get[Health](ctx, c, "/v1/health", nil)
 }
 
+// HealthOfAll is like Health, and adds checks for the other members; see node.Node.HealthOfAll.
+func (c *Client) HealthOfAll(ctx context.Context) (Health, error) {
+	return get[Health](ctx, c, "/v1/health", params("all", "true"))
+}
+
 // Status returns a summary of the node.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)

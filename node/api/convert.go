@@ -168,14 +168,14 @@ func peerOf(p node.Peer) Peer {
 const maxAddrs = 16
 
 // memberOf converts a member. skew is the clock offset beyond which the member is marked as skewed.
-func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
+func memberOf(m node.Member, reach node.Reach, skew time.Duration) Member {
 	out := Member{
 		ID: text(m.ID), Name: m.Name, Self: m.Self, Status: m.Status, Phi: min(finite(m.Phi), maxPhi),
 		Generation: Uint64(m.Generation), StateVersion: Uint64(m.Version), Agent: m.Agent,
 		Neighbour: m.Neighbour, Agrees: m.Agrees, Equivocated: m.Equivocated, Tags: map[string]string{},
 		Since: stamp(m.Since), SuspectedBy: list(m.Accusers, text), Refuter: text(m.Refuter), RefutedAt: stamp(m.Refuted),
 		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{}, NameTaken: m.NameTaken,
-		ReadOnly: m.ReadOnly,
+		ReadOnly: m.ReadOnly, Failing: m.Failing,
 	}
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)

@@ -115,8 +115,15 @@ func probeResult(checks []node.Check) *healthOutput {
 	return out
 }
 
+type healthInput struct {
+	All bool `query:"all" doc:"add a check named member for each other member that has failing checks or is not alive"`
+}
+
 // health responds with 200 even if checks fail, because the request itself has succeeded.
-func (s *Server) health(ctx context.Context, _ *struct{}) (*output[Health], error) {
+func (s *Server) health(ctx context.Context, in *healthInput) (*output[Health], error) {
+	if in.All {
+		return &output[Health]{healthOf(s.node.HealthOfAll(ctx))}, nil
+	}
 	return &output[Health]{healthOf(s.node.Health(ctx))}, nil
 }
 

@@ -123,7 +123,7 @@ func (s *Server) registerMembers(api huma.API) {
 }
 
 type membersInput struct {
-	Status string `query:"status" enum:"alive,suspect,dead,left" doc:"only members with this status"`
+	Status string `query:"status" enum:"alive,suspect,dead,left,absent" doc:"only members with this status"`
 	Tag    string `query:"tag" maxLength:"512" doc:"only members with this tag: NAME, or NAME=VALUE; repeat the parameter to require several tags"`
 
 	tags []string // every value of the parameter tag
@@ -149,7 +149,7 @@ func (s *Server) members(ctx context.Context, in *membersInput) (*output[Page[Me
 }
 
 func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
-	all, err := s.node.Replica().Members(ctx)
+	all, err := s.node.Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -158,7 +158,7 @@ func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
 		return nil, s.fail(err, "")
 	}
 	skew := s.node.Info().MaxClockSkew
-	return list(all, func(m replica.Member) Member { return memberOf(m, reach[m.ID], skew) }), nil
+	return list(all, func(m node.Member) Member { return memberOf(m, reach[m.ID], skew) }), nil
 }
 
 type memberInput struct {
@@ -166,7 +166,7 @@ type memberInput struct {
 }
 
 func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberStory], error) {
-	id, err := s.resolve(ctx, in.ID)
+	id, err := s.resolveWithAbsent(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -204,6 +204,18 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		return "", s.fail(err, "")
 	}
 	return findMember(members, who)
+}
+
+// resolveWithAbsent is like resolve, but also finds an absent member.
+func (s *Server) resolveWithAbsent(ctx context.Context, who string) (peer.ID, error) {
+	if _, err := peer.Decode(who); err == nil {
+		return s.resolve(ctx, who)
+	}
+	members, err := s.node.Members(ctx)
+	if err != nil {
+		return "", s.fail(err, "")
+	}
+	return findMember(list(members, func(m node.Member) replica.Member { return m.Member }), who)
 }
 
 // findMember returns the member that has the name or the ID suffix who.

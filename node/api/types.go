@@ -168,6 +168,7 @@ type MemberCount struct {
 	Suspect int `json:"suspect"`
 	Dead    int `json:"dead"`
 	Left    int `json:"left"`
+	Absent  int `json:"absent,omitempty"`
 }
 
 // TopicStatus summarises one state topic.
@@ -232,7 +233,7 @@ type Member struct {
 	ID           string            `json:"id"`
 	Name         string            `json:"name"`
 	Self         bool              `json:"self"`
-	Status       string            `json:"status" enum:"alive,suspect,dead,left"`
+	Status       string            `json:"status" enum:"alive,suspect,dead,left,absent"`
 	Phi          float64           `json:"phi"`
 	LastHeard    Time              `json:"last_heard"` // null: never, or this node
 	Generation   Uint64            `json:"generation"`
@@ -258,6 +259,8 @@ type Member struct {
 
 	NameTaken bool `json:"name_taken,omitempty"` // its name belongs to another member, and does not refer to this one
 	ReadOnly  bool `json:"read_only,omitempty"`
+
+	Failing []string `json:"failing,omitempty" doc:"the error codes of the failing health checks that a running member has published"`
 }
 
 // MemberStory is a member with its status history since this node started: the first change and the last 15, oldest first.

@@ -30,7 +30,7 @@ func init() {
 	}
 	whitebox.JobOf = func(p nonce.Progress) any { return jobOf(p, "main") }
 	whitebox.MemberStoryOf = func(m replica.Member, reach node.Reach, skew time.Duration, story []replica.Transition, phi []float64) any {
-		return memberStoryOf(memberOf(m, reach, skew), story, phi)
+		return memberStoryOf(memberOf(node.Member{Member: m}, reach, skew), story, phi)
 	}
 	whitebox.ProofOf = func(network, topic string, p gossipstate.Proof) (any, error) { return proofOf(network, topic, p) }
 	whitebox.StatusOf = func(st node.Status) any { return statusOfNode(st) }

@@ -17,7 +17,7 @@ type Member struct {
 	ID     string            `json:"id"` // peer ID
 	Name   string            `json:"name"`
 	Self   bool              `json:"self"`   // it is the client's node
-	Status string            `json:"status"` // alive, suspect, dead or left
+	Status string            `json:"status"` // alive, suspect, dead or left; from Members also absent
 	Tags   map[string]string `json:"tags"`
 }
 

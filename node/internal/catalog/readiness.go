@@ -21,7 +21,7 @@ func Readiness(s *live.Services, hasListener bool) feature.Feature {
 	check := func(_ context.Context, r *feature.Report) error {
 		c := feature.Check{Name: "catalog", Status: feature.CheckOK, Detail: "lookups of services are answered"}
 		if _, err := s.Catalog(); err != nil {
-			c.Status, c.Detail, c.Hint = feature.CheckFail, err.Error(), NotSyncedHint
+			c.Status, c.Code, c.Detail, c.Hint = feature.CheckFail, "syncing", err.Error(), NotSyncedHint
 		}
 		r.Add(c)
 		return nil

@@ -20,6 +20,7 @@ type Report struct {
 
 	Problems []Problem
 	Checks   []Check
+	Absent   []replica.Member // the permanent members that Members lacks
 }
 
 // Add adds checks.
@@ -44,7 +45,7 @@ func Fail(code, detail, hint string) Problem { return Problem{"error", code, det
 
 // Check returns p as a check with the given name.
 func (p Problem) Check(name string) Check {
-	c := Check{Name: name, Status: CheckWarn, Detail: p.Detail, Hint: p.Hint}
+	c := Check{Name: name, Status: CheckWarn, Code: p.Code, Detail: p.Detail, Hint: p.Hint}
 	if p.Level == "error" {
 		c.Status = CheckFail
 	}
@@ -58,6 +59,7 @@ const CheckOK, CheckWarn, CheckFail = "ok", "warn", "fail"
 type Check struct {
 	Name    string // a one-word name
 	Status  string // CheckOK, CheckWarn or CheckFail
+	Code    string // the error code of a failure, and of most warnings; see node.Explain
 	Detail  string // human-readable result
 	Lines   []string
 	Hint    string // how to fix a warning or failure; may be empty

@@ -46,7 +46,7 @@ func identityCheck(i replica.Identity) feature.Check {
 	c := feature.Check{Name: "identity", Status: feature.CheckOK, Detail: "no duplicate identity detected"}
 	for _, p := range identityProblems(i) {
 		if p.Code == "identity-conflict" {
-			c.Status, c.Detail, c.Hint = feature.CheckWarn, p.Detail, p.Hint
+			c.Status, c.Code, c.Detail, c.Hint = feature.CheckWarn, p.Code, p.Detail, p.Hint
 		}
 	}
 	if i.Stopped {

@@ -60,6 +60,9 @@ func (b *Seeds) FirstSync(rep *replica.Replica, from Sources) feature.Feature {
 		case time.Since(started) < from.Discovery:
 			c.Status, c.Detail = feature.CheckFail, "looking for members on the local network"
 		}
+		if c.Status == feature.CheckFail {
+			c.Code = "syncing"
+		}
 		r.Add(c)
 		return err
 	}
@@ -128,9 +131,9 @@ func BootstrapCheck(b bootstrap.State, now time.Time) feature.Check {
 		c.Detail += "; there are enough other neighbours"
 		return c
 	}
-	c.Status, c.Hint = feature.CheckFail, UnreachableHint
+	c.Status, c.Code, c.Hint = feature.CheckFail, "bootstrap-unreachable", UnreachableHint
 	if b.Foreign != "" {
-		c.Hint = WrongNetworkHint
+		c.Code, c.Hint = "wrong-network", WrongNetworkHint
 	}
 	c.Detail += " for " + feature.FormatDuration(now.Sub(b.Alone))
 	if len(b.Failures) == 0 {

@@ -1,14 +1,16 @@
-// Package members reports on the other members: their statuses, clocks and suspicion levels.
+// Package members reports on the other members: their statuses, health, clocks and suspicion levels.
 package members
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate/gate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -22,15 +24,23 @@ type Monitor struct {
 	Gate         *gate.Gate
 	MaxClockSkew time.Duration // at which it warns
 	IsOpen       func() bool   // reports whether anyone can become a member
-	phis         phiHistory
+	ForgetAfter  time.Duration
+	Dir          string // the data directory, or ""
+	Log          *slog.Logger
+	Diagnose     func(context.Context) (feature.Report, error) // runs the node's health checks
+
+	phis                    phiHistory
+	seen                    seenRecords
+	failingRate, absentRate *rate.Limiter // of the two announcements
 }
 
 // Feature returns the feature.
 func (o *Monitor) Feature() feature.Feature {
-	return feature.Feature{Run: o.samplePhi, Report: o.report, Metrics: o.metrics}
+	run := func(ctx context.Context) error { return feature.RunAll(ctx, o.samplePhi, o.keepReviewing) }
+	return feature.Feature{Run: run, Report: o.report, Metrics: o.metrics}
 }
 
-func (o *Monitor) report(_ context.Context, r *feature.Report) error {
+func (o *Monitor) report(ctx context.Context, r *feature.Report) error {
 	r.Add(clockCheck(r.Members, o.MaxClockSkew), membershipCheck(Count(r.Members), o.IsOpen()))
 	for _, m := range r.Members {
 		if m.Equivocated {
@@ -43,7 +53,7 @@ func (o *Monitor) report(_ context.Context, r *feature.Report) error {
 	}
 	r.AddProblems(clockProblems(r.Members, o.MaxClockSkew)...)
 	o.reportNames(r)
-	return nil
+	return o.reportMissing(ctx, r)
 }
 
 func (o *Monitor) metrics(ctx context.Context, m *feature.Metrics) {
@@ -66,17 +76,18 @@ func (o *Monitor) metrics(ctx context.Context, m *feature.Metrics) {
 	if grace, err := o.Replica.Grace(ctx); err == nil {
 		m.Gauge("p2pnode_grace_seconds", "Extra time allowed to peers before suspicion because this node is starved of CPU.", grace.Seconds(), "", "")
 	}
-	c := Count(members)
+	absent, _ := o.Absent(ctx, members) // none while the replica is not responding
+	c := Count(slices.Concat(members, absent))
 	for _, s := range []struct {
 		status string
 		n      int
-	}{{"alive", c.Alive}, {"suspect", c.Suspect}, {"dead", c.Dead}, {"left", c.Left}} {
+	}{{"alive", c.Alive}, {"suspect", c.Suspect}, {"dead", c.Dead}, {"left", c.Left}, {Absent, c.Absent}} {
 		m.Gauge("p2pnode_members", "Members by status.", float64(s.n), "status", s.status)
 	}
 }
 
 // Counts counts members by status.
-type Counts struct{ Alive, Suspect, Dead, Left int }
+type Counts struct{ Alive, Suspect, Dead, Left, Absent int }
 
 // Count counts members.
 func Count(members []replica.Member) Counts {
@@ -91,6 +102,8 @@ func Count(members []replica.Member) Counts {
 			c.Dead++
 		case "left":
 			c.Left++
+		case Absent:
+			c.Absent++
 		}
 	}
 	return c
@@ -148,7 +161,7 @@ func membershipCheck(m Counts, untrusted bool) feature.Check {
 	}
 	if c.Status != feature.CheckOK {
 		c.Detail += fmt.Sprintf(", %d suspect, %d dead", m.Suspect, m.Dead)
-		c.Hint = "p2pnode members"
+		c.Code, c.Hint = "members-down", "p2pnode members"
 	}
 	return c
 }

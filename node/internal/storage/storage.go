@@ -63,11 +63,11 @@ func DiskCheck(dir string, fault error) feature.Check {
 	switch {
 	case fault != nil:
 		e := WriteError(dir, fault)
-		c.Status, c.Detail, c.Hint = feature.CheckFail, e.Detail, e.Hint
+		c.Status, c.Code, c.Detail, c.Hint = feature.CheckFail, e.Code, e.Detail, e.Hint
 	case errors.Is(err, errors.ErrUnsupported):
 		c.Detail = "the last write reached the disk"
 	case err != nil:
-		c.Status, c.Detail = feature.CheckFail, err.Error()
+		c.Status, c.Code, c.Detail = feature.CheckFail, "store-unreadable", err.Error()
 	case free < minFree:
 		c.Status, c.Detail, c.Hint = feature.CheckWarn, c.Detail+" (less than "+feature.FormatBytes(minFree)+")", "free some space"
 	}
