@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder/topiclist"
@@ -100,8 +102,8 @@ const (
 )
 
 // WaitSeen blocks until n other live members that hold the topic, or all of them if n < 0, have this node's state at version v or later.
-// It returns the number that have confirmed it and the number of such members. It reaches them as Ask does. If ctx ends first, it returns
-// ctx's error, and both counts are still valid.
+// It returns the number that have confirmed it and the number of such members. It reaches them as Ask does. If ctx ends first, the
+// error is an *UnseenError that wraps ctx's, and both counts are still valid.
 //
 // Read-only members are not counted. A member with a Store confirms only what is on its disk. A wait for all also lasts
 // until the topic is ContactCurrent, because the live holders may otherwise not be all. CheckEffect then tells whether the write has won.
@@ -124,18 +126,18 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	if n != 0 {
 		w.ask(ctx, holders, width)
 	}
+	var missing []gossipstate.ID
 	for held := map[gossipstate.ID]topiclist.Holding{}; err == nil; {
-		seen, of = 0, 0
+		seen, missing = 0, missing[:0]
 		for _, id := range holders { // a member that confirmed earlier may have died since
 			if held[id] == topiclist.Holds {
 				seen++
-			}
-			if held[id] != topiclist.Lacks {
-				of++
+			} else if held[id] != topiclist.Lacks {
+				missing = append(missing, id)
 			}
 		}
-		if all := current && seen == of; (n < 0 && all) || (n >= 0 && seen >= n) {
-			break
+		if all := current && len(missing) == 0; (n < 0 && all) || (n >= 0 && seen >= n) {
+			return seen, seen + len(missing), nil
 		}
 		select {
 		case <-ctx.Done():
@@ -148,8 +150,16 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 			w.ask(ctx, holders, width)
 		}
 	}
-	return seen, of, err
+	return seen, seen + len(missing), &UnseenError{err, peersOf(missing)}
 }
+
+// UnseenError means that WaitSeen has ended before enough members had confirmed.
+type UnseenError struct {
+	error
+	Missing []peer.ID // the live holders that have not confirmed
+}
+
+func (e *UnseenError) Unwrap() error { return e.error }
 
 // seenWait holds the goroutines of one WaitSeen. Each holder has its own, so that a stalled one delays no other.
 type seenWait struct {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
@@ -103,6 +105,13 @@ func (c *confirmation) awaitHolders(ctx context.Context, wait func(context.Conte
 		if c.holders > of {
 			detail += fmt.Sprintf("; the wait asked for %d, which is more than there are", c.holders)
 		}
+	}
+	var unconfirmed []peer.ID
+	if unseen, ok := errors.AsType[*replica.UnseenError](err); ok {
+		unconfirmed = unseen.Missing
+	}
+	if missing := c.missingMembers(ctx, unconfirmed); missing != "" {
+		detail += "; missing: " + missing
 	}
 	if p := contactWarning(c.topic); p != nil {
 		detail += "; " + p.Detail
