@@ -473,7 +473,8 @@ type LogConfig struct {
 	// GOLOG_LOG_LEVEL=dht=debug.
 	Level string `toml:"level" choices:"debug,info,warn,error" default:"info" reload:"true" flag:"log-level" help:"log level"`
 
-	// Format is the format of log records. With json, changes of a member's status are logged instead of printed.
+	// Format is the format of log records. On a terminal, text has no source lines and no JSON.
+	// With json, changes of a member's status are logged instead of printed.
 	Format string `toml:"format" choices:"text,json" default:"text" flag:"log-format" help:"log format"`
 }
 

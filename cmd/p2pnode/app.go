@@ -51,7 +51,7 @@ type app struct {
 func (a *app) globalFlags(f *pflag.FlagSet) {
 	f.BoolVar(&a.json, "json", false, "print JSON; streams print one object per line")
 	f.BoolVarP(&a.quiet, "quiet", "q", false, "print only the requested data, without messages")
-	f.BoolVarP(&a.verbose, "verbose", "v", false, "also print the cause and the code of an error")
+	f.BoolVarP(&a.verbose, "verbose", "v", false, "print more detail, and the cause and the code of an error")
 	f.BoolVar(&a.noColor, "no-color", false, "disable coloured output (or set NO_COLOR)")
 	f.Var((*nonEmpty)(&a.api), "api", "API address of the node: unix:PATH, tcp://HOST:PORT or https://HOST:PORT")
 	f.Var((*nonEmpty)(&a.home), "home", "directory for the node's files (default: the XDG base directories)")

@@ -27,7 +27,7 @@ func (a *app) status(s string) string {
 		return text.FgGreen.Sprint(s)
 	case "suspect", "running", "silent", "warn", "pending", "maintenance":
 		return text.FgYellow.Sprint(s)
-	case "dead", "failed", "killed", "FAIL", "failing":
+	case "dead", "absent", "failed", "killed", "FAIL", "failing":
 		return text.FgRed.Sprint(s)
 	default:
 		return text.Faint.Sprint(s)

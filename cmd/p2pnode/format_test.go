@@ -161,7 +161,7 @@ func TestControlCharactersInMemberFieldsAreEscaped(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out}
 	m := api.Member{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C", Name: "\x1b[2J", Status: "alive", Tags: map[string]string{"zone": "\a"}, Agent: "\r", Version: "\x00"}
-	require.NoError(t, a.showMembers([]api.Member{m}, nil, true, time.Now()))
+	require.NoError(t, a.showMembers([]api.Member{m}, memberView{full: true, now: time.Now()}))
 	require.NoError(t, a.showMember(api.MemberStory{Member: m}, time.Now()))
 	require.NotRegexp(t, "[\x00-\x08\x0b-\x1f]", out.String())
 }
@@ -171,10 +171,10 @@ func TestAMemberThatSignedTwoHistoriesIsMarked(t *testing.T) {
 	a := &app{out: &out, err: &out}
 	honest := api.Member{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C", Name: "n1", Status: "alive", Self: true}
 	liar := api.Member{ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zofLgRt", Name: "n2", Status: "alive", Equivocated: true}
-	require.NoError(t, a.showMembers([]api.Member{honest}, nil, false, time.Now()))
+	require.NoError(t, a.showMembers([]api.Member{honest}, memberView{now: time.Now()}))
 	require.NotContains(t, out.String(), "!")
 	out.Reset()
-	require.NoError(t, a.showMembers([]api.Member{honest, liar}, nil, false, time.Now()))
+	require.NoError(t, a.showMembers([]api.Member{honest, liar}, memberView{now: time.Now()}))
 	require.Regexp(t, `n2 +12D3…LgRt +alive ! +`, out.String())
 	require.Contains(t, out.String(), "\n! 1 member signed conflicting states with the same version\n")
 	out.Reset()

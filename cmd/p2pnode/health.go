@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,11 +22,15 @@ const (
 
 func (a *app) healthCommand() *cobra.Command {
 	var format string
+	var all bool
 	c := &cobra.Command{
 		Use:   "health",
 		Short: "Run the node's health checks",
 		Long: `Run the node's health checks. The exit code is 0 if no check fails (warnings are allowed), 5 if a check fails, and 3 if the
 node cannot be reached.
+
+With --all, also show each other member that has failing checks or is not alive, and exit with 5 if one fails, is dead or is absent.
+Members publish the codes of their failing checks by themselves, so this asks none of them.
 
 With --format nagios, print one line and exit with 0 (OK), 1 (WARNING) or 2 (CRITICAL).
 
@@ -37,7 +42,7 @@ The command can serve as the health check of a container image that has no curl:
 			switch format {
 			case formatText:
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-					h, err := checkup(ctx, node)
+					h, err := checkup(ctx, node, all)
 					if err != nil {
 						return err
 					}
@@ -47,18 +52,19 @@ The command can serve as the health check of a container image that has no curl:
 				if a.json {
 					return usageError("--json and --format nagios are mutually exclusive")
 				}
-				return a.nagios(c.Context())
+				return a.nagios(c.Context(), all)
 			default:
 				return usageError("--format %q: must be text or nagios", format)
 			}
 		},
 	}
 	c.Flags().StringVar(&format, "format", formatText, "output format: text or nagios")
+	c.Flags().BoolVar(&all, "all", false, "also check the other members")
 	return c
 }
 
-// checkup returns the node's health checks, preceded by a check that its API responds.
-func checkup(ctx context.Context, c *api.Client) (api.Health, error) {
+// checkup returns the node's health checks, preceded by a check that its API responds. all adds those of the other members.
+func checkup(ctx context.Context, c *api.Client, all bool) (api.Health, error) {
 	began := time.Now()
 	switch live, err := c.Livez(ctx); {
 	case live.Status == node.CheckFail: // the other checks would only time out
@@ -71,9 +77,22 @@ func checkup(ctx context.Context, c *api.Client) (api.Health, error) {
 		kind = "unix socket"
 	}
 	answers := api.Check{Name: "api", Status: node.CheckOK, Detail: fmt.Sprintf("%s answers in %s", kind, milliseconds(time.Since(began)))}
-	h, err := c.Health(ctx)
+	health := c.Health
+	if all {
+		health = c.HealthOfAll
+	}
+	h, err := health(ctx)
+	if err == nil && all && !coversMembers(h) {
+		return h, node.NewError(node.CodeBadUsage, nil, "the node runs release 0.9, which knows only its own health",
+			"restart it with this release, or ask another member")
+	}
 	h.Checks = append([]api.Check{answers}, h.Checks...)
 	return h, err
+}
+
+// coversMembers reports whether the node has honoured the request for all members. One that is starting fails anyway.
+func coversMembers(h api.Health) bool {
+	return h.Status == node.CheckFail || slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Name == "members" })
 }
 
 func milliseconds(d time.Duration) string {
@@ -116,8 +135,10 @@ func (a *app) showChecks(checks []api.Check) {
 			a.printf("%19s%s\n", "", plain(line))
 		}
 	}
+	hinted := map[string]bool{} // many members may fail for one reason
 	for _, c := range checks {
-		if c.Status != node.CheckOK && c.Hint != "" {
+		if hint := c.Name + ": " + c.Hint; c.Status != node.CheckOK && c.Hint != "" && !hinted[hint] {
+			hinted[hint] = true
 			a.note("p2pnode: hint: %s: %s", plain(c.Name), a.forSameNode(plain(c.Hint)))
 		}
 	}
@@ -131,10 +152,10 @@ const (
 )
 
 // nagios queries the node and reports the result as a Nagios plugin, even if no node responds.
-func (a *app) nagios(ctx context.Context) error {
+func (a *app) nagios(ctx context.Context, all bool) error {
 	var h api.Health
 	err := a.ask(ctx, func(ctx context.Context, node *api.Client) (err error) {
-		h, err = checkup(ctx, node)
+		h, err = checkup(ctx, node, all)
 		return err
 	})
 	if err != nil && ctx.Err() != nil {

@@ -77,9 +77,9 @@ func TestShortProblemsShareALineWithTheirHints(t *testing.T) {
 		"  error "+long+"\n        do this\n", out.String())
 }
 
-func TestMembersTableShowsGenerationReachabilityAndClockSkew(t *testing.T) {
+func TestVerboseMembersTableShowsGenerationReachabilityAndClockSkew(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{out: &out, err: &out}
+	a := &app{out: &out, err: &out, verbose: true}
 	now := time.Date(2026, 11, 22, 7, 24, 53, 0, time.UTC)
 	ahead, off := 0.012, -75.0
 	require.NoError(t, a.showMembers([]api.Member{
@@ -92,7 +92,7 @@ func TestMembersTableShowsGenerationReachabilityAndClockSkew(t *testing.T) {
 			ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zofLgRt", Name: "n3", Status: "suspect", Phi: 9.1, Neighbour: true,
 			LastHeard: api.Time{Time: now.Add(-6200 * time.Millisecond)}, Generation: 2, ClockOffset: &off, ClockSkewed: true,
 		},
-	}, nil, false, now))
+	}, memberView{now: now}))
 	require.Equal(t, ""+
 		"NAME  ID         STATUS   PHI  HEARD  GEN    REACH   VERSION  CLOCK    STATE    ADDRESS  TAGS\n"+
 		"n2    12D3…fmSx  alive    0.3  180ms  3h00m  public  0.4.0    +12ms    same     -        zone=eu\n"+

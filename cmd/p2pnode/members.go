@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -28,15 +27,19 @@ func (a *app) membersCommand() *cobra.Command {
 
 PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.
 
-Columns:
-  PHI    the failure detector's level of suspicion, for neighbours only; by default a member is suspected at 8
-  HEARD  the time since the member's last proof of life arrived
-  GEN    the age of the member's generation, which begins when its process starts
-  REACH  how the member can be reached, judging by its addresses
-  CLOCK  the member's clock relative to this node's; ! marks a large difference
-  STATE  whether a neighbour's last heartbeat showed the same state as this node's
+A permanent member of a private network that has been gone for membership.forget_after is absent until it is retired.
 
-ADDRESS is the member's main direct address; 'p2pnode members PEER' lists all of them.
+Columns:
+  FAILING  the codes of the member's failing health checks, if any member has one; 'p2pnode errors CODE' explains each
+  HEARD    the time since the member's last proof of life arrived
+  REACH    how the member can be reached, judging by its addresses
+  CLOCK    the member's clock relative to this node's; ! marks a large difference
+  ADDRESS  the member's main direct address and, in parentheses, that of its NAT; 'p2pnode members PEER' lists all of them
+
+With --verbose:
+  PHI      the failure detector's level of suspicion, for neighbours only; by default a member is suspected at 8
+  GEN      the age of the member's generation, which begins when its process starts
+  STATE    whether a neighbour's last heartbeat showed the same state as this node's
 
 With --watch and CMD, run the command whenever a member joins or changes its status or tags, one run at a time. The environment has
 P2PNODE_EVENT=member, P2PNODE_ID, P2PNODE_MEMBER (the name), P2PNODE_STATUS (alive, suspect, dead, left or forgotten) and
@@ -64,9 +67,9 @@ the members that match before or after the change. If the node restarts, the wat
 				args, argv = splitCommand(c, args)
 			}
 			switch filter.status {
-			case "", "alive", "suspect", "dead", "left":
+			case "", "alive", "suspect", "dead", "left", "absent":
 			default:
-				return usageError("--status %q: must be alive, suspect, dead or left", filter.status)
+				return usageError("--status %q: must be alive, suspect, dead, left or absent", filter.status)
 			}
 			switch {
 			case order != "name" && order != "rtt":
@@ -104,17 +107,17 @@ the members that match before or after the change. If the node restarts, the wat
 					return err
 				}
 				defer a.warnIfNotAdmitted(ctx, node)
-				var rtts map[string]float64
+				view := a.memberView(ctx, node, full)
 				if order == "rtt" {
-					if rtts, err = roundTrips(ctx, node); err != nil {
+					if view.rtts, err = roundTrips(ctx, node); err != nil {
 						return err
 					}
 				}
-				return a.showMembers(members, rtts, full, time.Now())
+				return a.showMembers(members, view)
 			})
 		},
 	}
-	c.Flags().StringVar(&filter.status, "status", "", "list only members with this status: alive, suspect, dead or left")
+	c.Flags().StringVar(&filter.status, "status", "", "list only members with this status: alive, suspect, dead, left or absent")
 	c.Flags().StringArrayVar(&filter.tags, "tag", nil, "list only members with this tag, given as `NAME[=VALUE]` (repeatable: all must match)")
 	c.Flags().StringVar(&order, "sort", "name", "order of the table: name, or rtt for the nearest first (also with --json and --quiet; see 'p2pnode rtt')")
 	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
@@ -142,13 +145,21 @@ type listedMember struct {
 	RTT *float64 `json:"rtt_seconds,omitempty"` // with --sort rtt, if the member has a coordinate
 }
 
-// showMembers lists members. If rtts is not nil, it adds those round trips, in seconds by peer ID, and sorts by them.
-func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bool, now time.Time) error {
+// memberView returns a view without round trips.
+func (a *app) memberView(ctx context.Context, node *api.Client, full bool) memberView {
+	v := memberView{full: full, now: time.Now()}
+	if !a.json && !a.quiet {
+		v.peers, _ = node.PeersWithoutPing(ctx) // the list is useful without them
+	}
+	return v
+}
+
+func (a *app) showMembers(members []api.Member, v memberView) error {
 	if !a.json && !a.quiet {
 		slices.SortStableFunc(members, func(x, y api.Member) int { return strings.Compare(x.Name, y.Name) })
 	}
 	distance := func(m api.Member) float64 {
-		if rtt, ok := rtts[m.ID]; ok {
+		if rtt, ok := v.rtts[m.ID]; ok {
 			return rtt
 		}
 		return math.Inf(1)
@@ -159,7 +170,7 @@ func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bo
 		listed := make([]listedMember, len(members))
 		for i, m := range members {
 			listed[i].Member = m
-			if rtt, ok := rtts[m.ID]; ok {
+			if rtt, ok := v.rtts[m.ID]; ok {
 				listed[i].RTT = &rtt
 			}
 		}
@@ -173,45 +184,7 @@ func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bo
 		}
 		return nil
 	}
-	const rttColumn = 2
-	headings := []string{"NAME", "ID", "STATUS", "PHI", "HEARD", "GEN", "REACH", "VERSION", "CLOCK", "STATE", "ADDRESS", "TAGS"}
-	if rtts != nil {
-		headings = slices.Insert(headings, rttColumn, "RTT")
-	}
-	t := a.table(headings...)
-	equivocated := 0
-	for _, m := range members {
-		status, phi := m.Status, none
-		if m.Equivocated {
-			status += " !"
-			equivocated++
-		}
-		if m.Self {
-			status += " *"
-		} else if m.Neighbour {
-			phi = strconv.FormatFloat(m.Phi, 'f', 1, 64)
-		}
-		cells := []any{
-			cell(m.Name, 20), a.id(m.ID, full), a.status(status), phi, age(m.LastHeard.Time, now),
-			generation(m, now), firstOf(m.Reachability, none), cell(m.Version, 16), clock(m), agreement(m), mainAddress(m.Addrs), tags(m.Tags),
-		}
-		if rtt, ok := rtts[m.ID]; ok {
-			cells = slices.Insert(cells, rttColumn, any(short(seconds(rtt))))
-		} else if rtts != nil {
-			cells = slices.Insert(cells, rttColumn, any(none))
-		}
-		t.row(cells...)
-	}
-	if len(members) > 0 {
-		if err := t.write(); err != nil {
-			return err
-		}
-	}
-	a.printf("%s: %s  (* this node)\n", count(len(members), "member"), memberCount(countMembers(members)))
-	if equivocated > 0 {
-		a.printf("! %s signed conflicting states with the same version\n", count(equivocated, "member"))
-	}
-	return nil
+	return a.showMemberTable(members, v)
 }
 
 func countMembers(members []api.Member) (n api.MemberCount) {
@@ -225,6 +198,8 @@ func countMembers(members []api.Member) (n api.MemberCount) {
 			n.Dead++
 		case "left":
 			n.Left++
+		case "absent":
+			n.Absent++
 		}
 	}
 	return n
@@ -278,17 +253,27 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 	if m.ReadOnly {
 		line("access", "read-only")
 	}
-	if m.Self {
+	switch {
+	case m.Self:
 		line("status", "%s (this node)", a.status(m.Status))
-	} else {
+	case m.Status == "absent":
+		line("status", "%s until it returns or is retired", a.status(m.Status))
+		line("last seen", "%s", lastSeen(m.LastHeard.Time, now))
+		return nil
+	case a.verbose:
 		line("status", "%s, phi %.1f", a.status(m.Status), m.Phi)
-		if m.LastHeard.IsZero() {
-			line("heard", "never")
-		} else {
-			line("heard", "%s ago", age(m.LastHeard.Time, now))
-		}
+	default:
+		line("status", "%s", a.status(m.Status))
 	}
-	if len(m.PhiHistory) > 0 {
+	if len(m.Failing) > 0 {
+		line("failing", "%s", failingCodes(m.Member))
+	}
+	if !m.LastHeard.IsZero() {
+		line("heard", "%s ago", age(m.LastHeard.Time, now))
+	} else if !m.Self {
+		line("heard", "never")
+	}
+	if a.verbose && len(m.PhiHistory) > 0 {
 		line("phi", "%s  over the last %s", sparkline(m.PhiHistory), span(seconds(float64(len(m.PhiHistory))*m.PhiInterval)))
 	}
 	if len(m.Story) > 0 && m.Story[0].From == "" {
@@ -303,12 +288,13 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 	if m.Equivocated {
 		line("warning", "it signed conflicting states with the same version: two processes share its key, or it is malicious")
 	}
-	if m.Began.IsZero() {
-		line("generation", "%s", m.Generation)
-	} else {
-		line("generation", "%s, started %s ago by its own clock", m.Generation, age(m.Began.Time, now))
+	if !m.Began.IsZero() {
+		line("started", "%s ago by its own clock", age(m.Began.Time, now))
 	}
-	line("version", "%s of its state on topic members", m.StateVersion)
+	if a.verbose {
+		line("generation", "%s", m.Generation)
+		line("version", "%s of its state on topic members", m.StateVersion)
+	}
 	for i, addr := range m.Addrs {
 		line([]string{"addresses", ""}[min(i, 1)], "%s", plain(addr))
 	}
@@ -334,6 +320,13 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 		a.printf("%s%s\n", a.transition(t.At.Time, t.Name, t.ID, t.From, t.To, t.Phi, t.Reason), a.grounds(t.Accusers, t.Timeout, t.Refuter))
 	}
 	return nil
+}
+
+func lastSeen(at, now time.Time) string {
+	if at.IsZero() {
+		return "unknown: neither this node nor an authority has recorded it"
+	}
+	return at.Local().Format(time.RFC3339) + ", " + age(at, now) + " ago"
 }
 
 // usualPhi is the default suspicion threshold, and the smallest full-scale value of a sparkline.
@@ -380,7 +373,7 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberF
 		if err != nil {
 			return err
 		}
-		if err := a.showMembers(members, nil, full, time.Now()); err != nil {
+		if err := a.showMembers(members, a.memberView(ctx, node, full)); err != nil {
 			return err
 		}
 	}
@@ -433,7 +426,7 @@ func (a *app) transition(at time.Time, name, id, from, to string, phi float64, r
 	} else {
 		what = from + " -> " + what
 	}
-	if phi > 0 {
+	if a.verbose && phi > 0 {
 		what += fmt.Sprintf("  phi %.1f", phi)
 	}
 	if reason != "" {

@@ -60,6 +60,9 @@ func (s memberStatuses) catchUp(members []api.Member, now time.Time) (missed []a
 	}
 	gone := maps.Clone(s)
 	for _, m := range members {
+		if m.Status == "absent" { // the node reports that change as forgotten
+			continue
+		}
 		delete(gone, m.ID)
 		change(m.ID, m.Name, m.Status)
 	}

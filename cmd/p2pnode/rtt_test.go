@@ -15,7 +15,7 @@ func TestMembersSortedByRTTEndWithThoseWithoutACoordinate(t *testing.T) {
 		var out bytes.Buffer
 		a.out = &out
 		members := []api.Member{{ID: "1", Name: "absent"}, {ID: "2", Name: "far"}, {ID: "3", Name: "near"}}
-		require.NoError(t, a.showMembers(members, map[string]float64{"2": 0.08, "3": 0.002}, false, time.Now()))
+		require.NoError(t, a.showMembers(members, memberView{rtts: map[string]float64{"2": 0.08, "3": 0.002}, now: time.Now()}))
 		return out.String()
 	}
 	require.Regexp(t, `^NAME +ID +RTT +STATUS.*\nnear +3 +2ms .*\nfar +2 +80ms .*\nabsent +1 +- `, show(&app{}))

@@ -34,6 +34,8 @@ func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log 
 		warn := a.warn
 		if cfg.Log.Format == "json" {
 			warn = func(detail, hint string) { log.Warn(notJoined, "detail", detail, "hint", hint) }
+		} else if isTerminal(a.err) {
+			warn = func(detail, hint string) { log.Warn(detail, "hint", a.forSameNode(hint)) }
 		}
 		if !a.showReady(ctx, n, began, warn) {
 			late.Go(func() { a.showLateJoin(ctx, n, began, warn) })

@@ -27,7 +27,7 @@ func (a *app) startLog(cfg node.LogConfig) (*slog.Logger, *logging.Log, error) {
 		out = errs
 	}
 	a.out, a.err = queuedStream{out.Writer(a.out), out, a.out}, queuedStream{errs.Writer(a.err), errs, a.err}
-	log, logs, err := logging.Start(cfg, a.err)
+	log, logs, err := logging.Start(cfg, a.err, isTerminal(a.err))
 	if err != nil {
 		return nil, nil, err
 	}

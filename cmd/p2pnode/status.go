@@ -26,13 +26,19 @@ func (a *app) statusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the node's status",
-		Long:  "Show a one-page summary of the node. The exit code is 0 even if there are warnings, and 3 if no node is running.",
-		Args:  exactArgs(),
+		Long: `Show a one-page summary of the node. The exit code is 0 even if there are warnings, and 3 if no node is running.
+
+--verbose adds the gossip mesh, the digest and the stored entries of each topic, and the kernel that searches nonces.`,
+		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			show := func(ctx context.Context, node *api.Client) error {
 				ctx, cancel := a.deadline(ctx, requestTimeout) // --timeout bounds each request, not the watch
 				defer cancel()
-				s, err := node.Status(ctx)
+				status := node.StatusWithUserKeys
+				if a.json || problems {
+					status = node.Status
+				}
+				s, err := status(ctx)
 				if err != nil {
 					return err
 				}
@@ -116,7 +122,11 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	if s.Bootstrap.Wanted > 0 {
 		line("bootstrap", "%d of %d connected", s.Bootstrap.Connected, s.Bootstrap.Wanted)
 	}
-	line("gossip", "%s, %s, %s", count(s.Peers, "peer"), count(s.Gossip.MeshPeers, "mesh link"), count(s.Gossip.Topics, "topic"))
+	if a.verbose {
+		line("gossip", "%s, %s, %s", count(s.Peers, "peer"), count(s.Gossip.MeshPeers, "mesh link"), count(s.Gossip.Topics, "topic"))
+	} else {
+		line("peers", "%d connected", s.Peers)
+	}
 	for _, t := range s.Topics {
 		if t.Topic != wire.Members {
 			line("pubsub topic", "%s", plain(t.GossipTopic))
@@ -126,14 +136,15 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		line("address", "%s", plain(addr.String()))
 	}
 	for _, t := range s.Topics {
-		line("state "+plain(t.Topic), "%s, %s, %s, digest %s, agrees with %d of %s",
-			count(t.Keys, "key"), count(t.Tombstones, "tombstone"), size(t.Bytes), shortHash(t.Digest), t.Agree, count(t.Of, "neighbour"))
+		if a.verbose || t.Topic != wire.Members {
+			line("state "+plain(t.Topic), "%s", a.topicSummary(t))
+		}
 	}
 	line("memory", "%s of %s (state.max_memory)", size(s.Memory.UsedBytes), size(s.Memory.LimitBytes))
 	if s.ClockOffset != nil {
 		line("clock", "%s relative to the median of the neighbours", offset(s.ClockOffset))
 	}
-	line("work", "%s", workSummary(s))
+	line("work", "%s", a.workSummary(s))
 	for _, job := range s.Work {
 		line("", "%s", jobLine(job))
 		if w := job.Waiting; w != nil {
@@ -146,6 +157,20 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	}
 	a.printf("\nproblems\n")
 	return a.showProblems(s.Problems)
+}
+
+func (a *app) topicSummary(t api.TopicStatus) string {
+	var parts []string
+	if t.UserKeys != nil {
+		parts = append(parts, count(*t.UserKeys, "key"))
+	}
+	if a.verbose || t.UserKeys == nil { // a node of release 0.9 counts only these
+		parts = append(parts, fmt.Sprintf("%d stored", t.Keys))
+	}
+	if a.verbose {
+		parts = append(parts, count(t.Tombstones, "tombstone"), size(t.Bytes), "digest "+shortHash(t.Digest))
+	}
+	return strings.Join(append(parts, fmt.Sprintf("agrees with %d of %s", t.Agree, count(t.Of, "neighbour"))), ", ")
 }
 
 // subscriberAddrs returns the most widely reachable of addrs for each transport, since a client may support only one of them.
@@ -231,7 +256,7 @@ func memberCount(m api.MemberCount) string {
 	for _, p := range []struct {
 		n    int
 		word string
-	}{{m.Suspect, "suspect"}, {m.Dead, "dead"}, {m.Left, "left"}} {
+	}{{m.Suspect, "suspect"}, {m.Dead, "dead"}, {m.Left, "left"}, {m.Absent, "absent"}} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.word))
 		}
@@ -239,7 +264,7 @@ func memberCount(m api.MemberCount) string {
 	return strings.Join(parts, ", ")
 }
 
-func workSummary(s api.Status) string {
+func (a *app) workSummary(s api.Status) string {
 	here := "local worker disabled"
 	if s.Worker.Enabled {
 		here = "local worker enabled"
@@ -247,7 +272,7 @@ func workSummary(s api.Status) string {
 			here = rate(s.Worker.Rate) + " on this node"
 		}
 	}
-	if s.Worker.Kernel != "" {
+	if a.verbose && s.Worker.Kernel != "" {
 		here += ", kernel " + plain(s.Worker.Kernel)
 	}
 	return fmt.Sprintf("%d running, %d done, %d cancelled; %s", s.Worker.Running, s.Worker.Done, s.Worker.Canceled, here)

@@ -129,6 +129,11 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
 }
 
+// StatusWithUserKeys is like Status, and sets TopicStatus.UserKeys. The node reads all keys for that.
+func (c *Client) StatusWithUserKeys(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "/v1/status", params("user_keys", "true"))
+}
+
 // Node returns the node's identity and addresses.
 func (c *Client) Node(ctx context.Context) (NodeInfo, error) {
 	return get[NodeInfo](ctx, c, "/v1/node", nil)

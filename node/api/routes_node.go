@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -98,7 +99,11 @@ func (s *Server) nodeInfo(ctx context.Context, in *nodeInput) (*output[NodeInfo]
 	return &output[NodeInfo]{info}, nil
 }
 
-func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], error) {
+type statusInput struct {
+	UserKeys bool `query:"user_keys" doc:"add user_keys to each topic; this reads all keys"`
+}
+
+func (s *Server) status(ctx context.Context, in *statusInput) (*output[Status], error) {
 	st, err := s.node.Status(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
@@ -114,7 +119,31 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 	if st.Work.Running > 0 {
 		out.Work = s.runningJobs(ctx, st.Info.Topics)
 	}
+	if in.UserKeys {
+		for i := range out.Topics {
+			out.Topics[i].UserKeys = s.countUserKeys(ctx, out.Topics[i].Topic)
+		}
+	}
 	return &output[Status]{out}, nil
+}
+
+// countUserKeys returns the number of keys that a list of the whole topic shows, or nil if the topic cannot be read.
+func (s *Server) countUserKeys(ctx context.Context, topic string) *int {
+	t := s.topicOrNil(topic)
+	if t == nil || topic == gossipstate.Members {
+		return nil
+	}
+	keys := 0
+	for page := (replica.ListOptions{Limit: 1000}); ; {
+		values, err := listVisible(ctx, t, page)
+		if err != nil {
+			return nil
+		}
+		if keys += len(values); len(values) < page.Limit {
+			return &keys
+		}
+		page.After, page.AfterOwner = values[len(values)-1].Key, values[len(values)-1].Owner
+	}
 }
 
 func (s *Server) registerMembers(api huma.API) {

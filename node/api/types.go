@@ -183,6 +183,8 @@ type TopicStatus struct {
 	Of          int    `json:"of"`    // number of neighbours
 	MeshPeers   int    `json:"mesh_peers"`
 	GossipTopic string `json:"gossip_topic"` // the gossipsub topic that carries its changes
+
+	UserKeys *int `json:"user_keys,omitempty" doc:"if requested: the number of keys that GET /v1/state lists, unlike keys, which counts every copy"`
 }
 
 // Worker reports the activity of the node's own worker.

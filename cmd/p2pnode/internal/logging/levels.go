@@ -2,6 +2,7 @@ package logging
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -18,7 +19,8 @@ const maxSubsystemName = 64
 
 // Levels controls the levels of the process's log. It is safe for concurrent use.
 type Levels struct {
-	format golog.LogFormat
+	format   golog.LogFormat
+	terminal io.Writer // if not nil, a terminalCore replaces the format
 
 	mu         sync.Mutex
 	configured levelSet
@@ -50,6 +52,9 @@ func (l *Levels) apply(s levelSet) {
 	setup := gologConfig(s.own, s.rest, s.named)
 	setup.Format = l.format
 	golog.SetupLogging(setup)
+	if l.terminal != nil {
+		golog.SetPrimaryCore(terminalCore{out: l.terminal})
+	}
 }
 
 // Change implements api.Process.LogLevels.

@@ -30,8 +30,8 @@ type Log struct {
 }
 
 // Start returns the node's logger, which writes to out. It also sends the logs of libp2p, pubsub, the DHT and the standard library
-// there, in the same format.
-func Start(cfg node.LogConfig, out io.Writer) (*slog.Logger, *Log, error) {
+// there, in the same format. If out is a terminal, the format text is one for people, without source lines or JSON.
+func Start(cfg node.LogConfig, out io.Writer, terminal bool) (*slog.Logger, *Log, error) {
 	if err := setOutput(out); err != nil {
 		return nil, nil, err
 	}
@@ -39,6 +39,8 @@ func Start(cfg node.LogConfig, out io.Writer) (*slog.Logger, *Log, error) {
 	logs := &Log{Levels: Levels{format: golog.PlaintextOutput, configured: levelSet{rest: rest, named: named}}}
 	if cfg.Format == "json" {
 		logs.Levels.format = golog.JSONOutput
+	} else if terminal {
+		logs.Levels.terminal = out
 	}
 	if err := logs.Levels.Configure(cfg.Level); err != nil {
 		return nil, nil, err
