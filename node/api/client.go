@@ -119,9 +119,19 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 	return get[Health](ctx, c, "/v1/health", nil)
 }
 
+// HealthOfAll is like Health, and adds checks for the other members; see node.Node.HealthOfAll.
+func (c *Client) HealthOfAll(ctx context.Context) (Health, error) {
+	return get[Health](ctx, c, "/v1/health", params("all", "true"))
+}
+
 // Status returns a summary of the node.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
+}
+
+// StatusWithUserKeys is like Status, and sets TopicStatus.UserKeys. The node reads all keys for that.
+func (c *Client) StatusWithUserKeys(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "/v1/status", params("user_keys", "true"))
 }
 
 // Node returns the node's identity and addresses.
