@@ -13,6 +13,7 @@ interface Member {
   id: string, name: string, self: boolean, status: string, phi: number, last_heard: string | null, generation: string, version: string,
   neighbour: boolean, agrees: boolean, clock_offset_seconds: number | null, since: string | null, suspected_by: string[] | null,
   refuter: string, refuted_at: string | null, tags: Record<string, string> | null, reachability: string, addrs: string[] | null
+  failing?: string[]
 }
 interface Link { id: string, path: string, mesh: string[] | null }
 interface Peer extends Link { name: string, addr: string, transport: string, rtt_seconds: number | null }

@@ -211,6 +211,24 @@ describe('the dashboard', { skip }, () => {
     await mock.stop()
   })
 
+  test('names the failing checks of members, and says when an absent one was last seen', async () => {
+    const responses = network(['laptop', 'fine', 'gone', 'lost', 'sick']), [, , gone, lost, sick] = responses['/v1/members'].items
+    Object.assign(gone, { status: 'absent', last_heard: new Date(2026, 2, 4, 5, 6).toISOString() })
+    lost.status = 'absent'
+    sick.failing = ['disk-full', MARKUP]
+    const mock = await lab.dashboard('--api', await lab.mockNode('sick', responses)), other = await lab.open(mock)
+    await shows(other, '#members tbody tr:first-child', /sick.*alive.*disk-full/s)
+    await shows(other, `${member('sick')} .badge`, MARKUP)
+    await shows(other, member('gone'), /absent\s*last seen 2026-03-04 05:06/)
+    await shows(other, member('lost'), /absent\s*last seen at an unknown time/)
+    await shows(other, '#members .note', '2 absent, 3 alive; 1 with failing checks')
+    await shows(other, 'header.top .badge.bad', '1 member failing')
+    await other.getByLabel('Find members').fill('disk-full')
+    await shows(other, '#members tbody tr:only-child', 'sick')
+    await other.close()
+    await mock.stop()
+  })
+
   test('shows jobs, rings, aggregates and locks', async () => {
     await lab.cli('--node n2 ring join cache')
     await lab.cli('--node n3 agg set load 42')

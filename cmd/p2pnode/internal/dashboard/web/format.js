@@ -28,6 +28,15 @@ export function age(time, now) {
 /** @param {number} at */
 export const clock = (at) => new Date(at).toTimeString().slice(0, 8)
 
+/**
+ * Returns a time as the local date, hour and minute.
+ * @param {string} time
+ */
+export function dateTime(time) {
+  const at = new Date(time), two = (/** @type {number} */ n) => String(n).padStart(2, '0')
+  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${two(at.getHours())}:${two(at.getMinutes())}`
+}
+
 /** @param {number} n */
 export const bytes = (n) => n < 1024 ? `${n} B` : n < 1 << 20 ? `${round(n / 1024)} KiB` : `${round(n / (1 << 20))} MiB`
 

@@ -18,7 +18,7 @@ import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
 import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
-import { agreeing, currentTopic, nameOf, partitionText, state, subscribe, update } from './store.js'
+import { agreeing, currentTopic, failingOf, nameOf, partitionText, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
 import { MissingTopic, TopicPicker, Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
@@ -29,16 +29,19 @@ const REDRAW = 50 // shortest time between two redraws, in milliseconds
 
 const simulating = () => location.hash === '#simulator'
 
-/** The state in one place. It is green only if the node is ready, has no problem and knows of no service that is down. */
+/** The state in one place. It is green only if the node is ready, has no problem, and knows of no failing member or service. */
 function Verdict() {
   const { view, unreachable } = state
   if (unreachable) return html`<${Badge} status="unreachable" />`
   if (!view) return null
   const down = servicesDown(), problems = view.status.problems ?? []
   const level = problems.some((p) => p.level === 'error') ? 'error' : 'warn'
-  if (view.ready && down.length + problems.length === 0) return html`<${Badge} status="ready" />`
+  const failing = state.nodes.filter((row) => failingOf(row).length > 0).map((row) => row.name)
+  if (view.ready && down.length + problems.length + failing.length === 0) return html`<${Badge} status="ready" />`
   return html`${!view.ready && html`<${Badge} status="not ready" />`}
     ${down.length > 0 && html`<span title=${down.join(', ')}><${Badge} status="down">${count(down.length, 'service')} down<//></span>`}
+    ${failing.length > 0 &&
+      html`<span title=${failing.join(', ')}><${Badge} status="failing">${count(failing.length, 'member')} failing<//></span>`}
     ${problems.length > 0 && html`<${Badge} status=${level}>${count(problems.length, 'problem')}<//>`}`
 }
 

@@ -1,18 +1,21 @@
 // The table of members, and the details of one.
 
-import { age, clock, duration, hostPort, naturally } from './format.js'
+import { age, clock, dateTime, duration, hostPort, naturally } from './format.js'
 import { select } from './server.js'
-import { hasEnded, nameOf, state, update } from './store.js'
+import { failingOf, hasEnded, nameOf, state, update } from './store.js'
 import { Action, Badge, Copy, Dialog, field, html, line, Panel, Table } from './widgets.js'
 
 /** @typedef {import('./store.js').NodeRow} NodeRow */
 
-const SEVERITY = ['dead', 'killed', 'stopped', 'suspect', 'paused', 'unknown', 'alive', 'left']
+const SEVERITY = ['dead', 'absent', 'killed', 'stopped', 'suspect', 'paused', 'unknown', 'alive', 'left']
+
+/** @param {NodeRow} row */
+const isFailing = (row) => failingOf(row).length > 0
 
 /** @type {Record<string, (row: NodeRow) => number>} What each column sorts by. Equal rows stay sorted by name. */
 const ORDERS = {
   Name: () => 0,
-  Status: (row) => SEVERITY.indexOf(row.status),
+  Status: (row) => isFailing(row) ? -1 : SEVERITY.indexOf(row.status),
   Phi: (row) => -(row.member?.phi ?? 0),
   Heard: (row) => Date.parse(row.member?.last_heard ?? '') || Number.MAX_VALUE,
   RTT: (row) => row.peer?.rtt_seconds ?? Number.MAX_VALUE,
@@ -77,7 +80,26 @@ const topicsOf = (id) => (state.view?.topics ?? []).filter((t) => t.holders?.som
 
 /** @param {NodeRow} row */
 const matches = (row) => !search || row.id === search || [row.name, row.status, ...addresses(row), topicsOf(row.id), row.member?.version,
-  ...Object.entries(row.member?.tags ?? {}).map((tag) => tag.join('='))].some((text) => text?.toLowerCase().includes(search.toLowerCase()))
+  ...failingOf(row), ...Object.entries(row.member?.tags ?? {}).map((tag) => tag.join('='))]
+  .some((text) => text?.toLowerCase().includes(search.toLowerCase()))
+
+/** @param {NodeRow} row */
+const failingBadges = (row) => isFailing(row) &&
+  html`<span class="codes">${failingOf(row).map((code) => html`<${Badge} status="failing">${code}<//>`)}</span>`
+
+/**
+ * Says when an absent member was last seen. The viewed node may have joined after that.
+ * @param {Member} member
+ */
+const lastSeen = ({ last_heard: at }) => at ? `last seen ${dateTime(at)}` : 'last seen at an unknown time'
+
+/** @param {{row: NodeRow}} props */
+function StatusCell({ row }) {
+  const { status, member } = row, seen = state.unreachable ? undefined : member
+  const note = member?.self ? 'this node' : seen && seen.status !== status ? `seen ${seen.status}` : ''
+  return html`<td><${Badge} status=${status} /> ${failingBadges(row)} <span class="dim wide">${note}</span>
+    ${seen?.status === 'absent' && html`<span class="dim">${lastSeen(seen)}</span>`}</td>`
+}
 
 /**
  * Each button has its own place, so a second click never lands on the action that undoes the first.
@@ -95,6 +117,8 @@ export function Members() {
   const { nodes, view, network, session } = state, order = ORDERS[sortedBy()], actions = network && session?.write
   const rows = nodes.filter(matches).sort((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
   const tally = SEVERITY.map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
+  const failing = nodes.filter(isFailing).length
+  const note = `${tally.map((part) => part.join(' ')).join(', ')}${failing > 0 ? `; ${failing} with failing checks` : ''}`
   const tagged = nodes.some((n) => tags(n.member, DEFAULT_TAG).length > 0)
   // The buttons come before the columns whose widths change.
   const head = [sortable('Name', actions ? 'fit' : ''), actions && html`<th scope="col" class="fit"><span class="hidden">Actions</span></th>`,
@@ -104,15 +128,15 @@ export function Members() {
   const tools = html`<input type="search" aria-label="Find members" placeholder="name, address or tag" value=${search}
     onInput=${(/** @type {Event} */ e) => { search = field(e).value; update() }} />
     ${nodes.length > ROWS && html`<button type="button" aria-pressed=${expanded} onClick=${() => { expanded = !expanded; update() }}>Show all</button>`}`
-  return html`<${Panel} id="members" title="Members" tools=${tools} note=${tally.map((part) => part.join(' ')).join(', ')}>
+  return html`<${Panel} id="members" title="Members" tools=${tools} note=${note}>
     <${Table} label="Members" head=${head} empty=${nodes.length ? 'No member matches.' : 'Waiting for the node…'}>${rows.map((row) => {
-      const { id, name, status, member, peer, process } = row, addrs = addresses(row)
+      const { id, name, member, peer, process } = row, addrs = addresses(row)
       const seen = member && !member.self && !state.unreachable ? member : null // what the viewed node reports of it now
       const live = seen && (seen.status === 'alive' || seen.status === 'suspect')
       return html`<tr key=${id} data-name=${name}>
         <th scope="row" class="whole"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
         ${actions && html`<td>${process && html`<${ProcessActions} process=${process} />`}</td>`}
-        <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : seen && seen.status !== status ? `seen ${seen.status}` : ''}</span></td>
+        <${StatusCell} row=${row} />
         <td class="clip address ${actions ? 'extra' : ''}" title=${addrs.join('\n')}>
           <code>${addrs[0] ?? '–'}</code>${addrs.length > 1 && html` <span class="dim wide">+${addrs.length - 1}</span>`}</td>
         <td class="extra clip">${topicsOf(id) || '–'}</td>
@@ -132,6 +156,7 @@ export function Members() {
  */
 function measurements(m) {
   const now = state.view?.at ?? 0, offset = m.clock_offset_seconds
+  if (m.status === 'absent') return [['Seen as', `absent, ${lastSeen(m)}`]]
   return [
     ['Seen as', `${m.status}${m.since ? ` for ${age(m.since, now)}` : ''}`],
     ['Phi', !m.self && m.phi.toFixed(1)],
@@ -148,10 +173,10 @@ function facts(m) {
   return [
     ...state.unreachable ? [['Last report', `${age(state.view?.at ?? null, Date.now())} ago`]] : measurements(m),
     ['Version', m.version],
-    ['Generation', m.generation],
+    ['Generation', m.status !== 'absent' && m.generation],
     ['Topics', topicsOf(m.id)],
     ['Tags', tags(m).length > 0 && tags(m)],
-    ['Addresses', m.addrs?.map((addr) => html`<code class="line">${addr}</code>`)],
+    ['Addresses', m.addrs?.length && m.addrs.map((addr) => html`<code class="line">${addr}</code>`)],
   ]
 }
 
@@ -159,8 +184,9 @@ export function MemberDetails() {
   const row = state.nodes.find((n) => n.id === state.inspected)
   if (!row) return null
   const { id, name, status, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id)
-  const all = [['Peer ID', html`<code>${id}</code>`], ['Status', status], ['Process', state.agreement && process?.state],
-    ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`], ...(member ? facts(member) : [])]
+  const all = [['Peer ID', html`<code>${id}</code>`], ['Status', status], ['Failing checks', failingBadges(row)],
+    ['Process', state.agreement && process?.state], ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`],
+    ...(member ? facts(member) : [])]
   return html`<${Dialog} title=${name} kind="side" onClose=${() => update({ inspected: '' })}>
     <p class="actions">
       <${Copy} text=${id}>Copy ID<//>

@@ -101,6 +101,12 @@ export function agreeing() {
 /** @param {Process} [process] */
 export const hasEnded = (process) => process?.state === 'killed' || process?.state === 'left'
 
+/**
+ * Returns the codes of a node's failing checks. They describe a running process, and are not current once its status is any other.
+ * @param {NodeRow} row
+ */
+export const failingOf = ({ status, member }) => ['alive', 'suspect'].includes(status) ? member?.failing ?? [] : []
+
 let serial = 0
 
 /**

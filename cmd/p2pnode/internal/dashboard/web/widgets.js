@@ -24,7 +24,7 @@ const STATUSES = {
   running: ['info', '▸'], put: ['info', '+'], del: ['info', '−'], fault: ['bad', '!'],
   suspect: ['warn', '?'], warn: ['warn', '!'], lost: ['warn', '!'], paused: ['warn', '‖'], 'not ready': ['warn', '!'], 'no-leader': ['warn', '!'],
   dead: ['bad', '×'], killed: ['bad', '×'], failed: ['bad', '×'], fail: ['bad', '×'], error: ['bad', '×'], down: ['bad', '×'], unreachable: ['bad', '×'],
-  healthy: ['good', '●'], pending: ['warn', '?'], maintenance: ['warn', '‖'], failing: ['bad', '×'],
+  healthy: ['good', '●'], pending: ['warn', '?'], maintenance: ['warn', '‖'], failing: ['bad', '×'], absent: ['bad', '×'],
 }
 
 /** @param {string} status */
