@@ -1,6 +1,7 @@
 package dashboard
 
-// This file sets and deletes keys. A write has a condition, so that it replaces only what the page has shown, until the user overrides that.
+// This file sets and deletes keys. A write has a condition, so that it replaces only what the page has shown, until the user
+// overrides that.
 
 import (
 	"context"

@@ -143,8 +143,9 @@ function glyph(row, r, arrival, unmeasured, bridge) {
   const [tone, symbol] = look(status), labelled = state.nodes.length <= MAX_LABELS
   const phi = status === 'alive' || status === 'suspect' ? Math.min((member?.phi ?? 0) / SUSPECT_PHI, 1) : 0
   const size = member?.self && !labelled ? r + 3 : r
+  const facts = [status, bridge && 'a bridge across the partition', unmeasured && 'the arrival of the write is not measured']
   return html`
-    <title>${name}: ${status}${bridge && '; a bridge across the partition'}${unmeasured && '; the arrival of the write is not measured'}</title>
+    <title>${name}: ${facts.filter(Boolean).join('; ')}</title>
     ${behindNAT(row) && html`<circle class="nat" r=${size + (labelled ? 8 : 3)} />`}
     <circle class="disc ${tone} ${member?.self ? 'self' : ''}" r=${size} />
     ${arrival && html`<g key=${arrival.key} class="arrival" style=${{ '--delay': `${arrival.delay}ms` }}>

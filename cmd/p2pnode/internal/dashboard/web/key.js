@@ -107,13 +107,13 @@ class KeyDialog extends Component {
     const { failure, busy } = this.state
     const form = { lf: '', crlf: ' Lines end with CRLF.', base64: ' It is shown as base64, so that every byte is kept.' }[draft.form]
     const replaced = draft.warned ? currentValue() : draft.base
+    const kept = draft.restore ? 'expiry time' : 'expiry time and content type'
     const expiry = replaced?.expires ? 'The key keeps its expiry time.' : 'The key will not expire.'
     return html`<p class="dim" id="editing">Editing the value of version ${draft.source.version}.${form} ${expiry}</p>
       <textarea aria-label="New value" rows="12" spellcheck=${false} autocapitalize="off" autofocus ref=${this.focus} value=${draft.text}
         onInput=${(/** @type {Event} */ e) => this.setState({ draft: { ...draft, text: field(e).value } })} />
       <${Refusal} failure=${failure} />
-      ${draft.warned && html`<p class="dim">“Save anyway” replaces the value that the key has when you click, and keeps its expiry time${
-        !draft.restore && ' and content type'}.</p>`}
+      ${draft.warned && html`<p class="dim">“Save anyway” replaces the value that the key has when you click, and keeps its ${kept}.</p>`}
       <p class="actions">
         <button type="button" class=${draft.warned ? 'danger' : 'primary'} aria-disabled=${busy} onClick=${this.save.bind(this)}>
           ${draft.warned ? 'Save anyway' : 'Save'}</button>
@@ -141,10 +141,10 @@ class KeyDialog extends Component {
 
   /** @param {Version} shown */
   buttons(shown) {
-    const allowed = writable(this.props.entry)
+    const allowed = writable(this.props.entry), edit = () => this.edit(shown)
     if (shown.deleted) return allowed && this.undelete(shown)
     return html`<p class="actions">
-      ${allowed && html`<button type="button" class="primary" onClick=${() => this.edit(shown)}>${shown.current ? 'Edit' : 'Restore…'}</button>`}
+      ${allowed && html`<button type="button" class="primary" onClick=${edit}>${shown.current ? 'Edit' : 'Restore…'}</button>`}
       <${Copy} text=${shown.text ?? shown.value ?? ''} title="">Copy value<//>
       ${allowed && shown.current && html`<button type="button" onClick=${() => askToDelete(shown)}>Delete…</button>`}
     </p>`
@@ -165,7 +165,8 @@ class KeyDialog extends Component {
         ${items.map((v) => html`<tr aria-current=${v === shown}>
           <td><button type="button" class="link" aria-label="Version ${v.version}" onClick=${() => this.setState({ picked: versionID(v) })}>
             v${v.version}</button> ${v.current && html`<span class="dim">current</span>`}</td>
-          <td class="clip value">${preview(v)}</td><td class="whole">${nameOf(v.author ?? v.owner)}</td><td class="wide">${age(v.written, state.view?.at ?? 0)}</td>
+          <td class="clip value">${preview(v)}</td><td class="whole">${nameOf(v.author ?? v.owner)}</td>
+          <td class="wide">${age(v.written, state.view?.at ?? 0)}</td>
         </tr>`)}<//>
       <p class="dim">${cut && 'Older versions were dropped. '}A node keeps replaced values only until it restarts.</p>
     <//>`
