@@ -317,9 +317,14 @@ type StateConfig struct {
 	// on them. In an open network, anyone who can connect can make the node use the whole budget.
 	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" help:"memory limit for the state of all members (by default 16 on an open node, and at most a quarter of the machine's or container's)"`
 
-	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a
-	// guess. The history of a topic takes at most 4 MiB.
-	History int `toml:"history" range:"1 to 64" default:"8" help:"number of earlier values kept for each key"`
+	// History is the number of previous values kept in memory for each key, in addition to the history on disk. The default is a
+	// guess. Those of a topic take at most 4 MiB.
+	History int `toml:"history" range:"1 to 64" default:"8" help:"number of earlier values kept in memory for each key"`
+
+	// HistorySize is the disk space for the history of each topic, in MiB, for state history and state revert. The oldest changes are
+	// dropped first. Until then, deleted values stay in it. With 0 the node records no history, and deletes what it has. The default
+	// holds about 300,000 changes of small keys.
+	HistorySize int `toml:"history_size" range:"0 to 1024" unit:"MiB" default:"32" help:"disk space for the history of each topic; 0 switches it off"`
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
 	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used; the writer's signed copy then

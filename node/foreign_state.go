@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
+	"github.com/p2pnode/p2pnode/node/internal/history"
 	"github.com/p2pnode/p2pnode/node/internal/join"
 	"github.com/p2pnode/p2pnode/node/internal/members"
 	"github.com/p2pnode/p2pnode/node/internal/topics"
@@ -23,7 +24,7 @@ import (
 // networkData names the files in the data directory that belong to one network.
 var networkData = []string{
 	join.PeersFile, secretFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
-	members.LastSeenFile, storeFile + ".redo", storeFile + ".log", storeFile,
+	members.LastSeenFile, history.Dir, storeFile + ".redo", storeFile + ".log", storeFile,
 }
 
 func (c *Config) networkFiles() admission.Files {

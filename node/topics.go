@@ -29,7 +29,7 @@ func (n *Node) makeTopics() error {
 	}
 	n.topics, err = topics.New(topics.Config{
 		Replica: n.replica, Dir: n.cfg.DataDir, ConsensusTopic: n.cfg.Consensus.Topic, CatalogTopic: n.cfg.Catalog.Topic, Log: n.log,
-		Broadcast: events, Estimates: n.trusted(), Work: work,
+		Broadcast: events, Estimates: n.trusted(), Work: work, History: &n.history,
 		Ready: n.ready, Joining: n.pubsub.ScoreTopic, SetJoined: func(topic string, joined bool) { n.handlers.SetJoined(topic, joined) },
 	}, n.cfg.Network.Topics)
 	return err

@@ -8,42 +8,75 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/node/api"
-	"github.com/p2pnode/p2pnode/node/input"
 )
 
 func (a *app) stateHistoryCommand() *cobra.Command {
-	var owner string
+	var owner, prefix string
 	c := &cobra.Command{
-		Use:   "history KEY",
-		Short: "List the known versions of a key",
-		Long: `List the known versions of a key, newest first: the current value, values of other nodes that lost a conflict, and values that
-were replaced or deleted since this node started. The node keeps up to state.history earlier values of each key. The history is
-held in memory and is lost on restart.
+		Use:   "history KEY | --prefix PREFIX",
+		Short: "List the versions of a key, or the changes under a prefix",
+		Long: `List the known versions of a key, newest first: the current value, values of other nodes that lost a conflict, and up to 64 that
+were replaced or deleted. 'p2pnode state get KEY --at VERSION' reads a version, and 'p2pnode state revert KEY VERSION' restores it.
 
-'p2pnode state get KEY --at VERSION' reads a version, and 'p2pnode state revert KEY VERSION' restores it.`,
-		Args: exactArgs("KEY"),
+With --prefix, list all changes of the keys that begin with it, oldest first. TIME is when a change took effect on this node, and
+'p2pnode state revert --prefix PREFIX --to TIME' undoes that change and all later ones.
+
+Each node keeps its own history on its disk, up to state.history_size for each topic. Both lists show where it has gaps.`,
+		Example: `  p2pnode state history app/mode
+  p2pnode state history --prefix app/`,
+		Args: argsOrPrefix("KEY"),
 		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return a.talk(c.Context(), historyTimeout, func(ctx context.Context, node *api.Client) error {
+					return a.showPrefixHistory(ctx, node, prefix)
+				})
+			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 				versions, err := node.History(ctx, args[0], owner)
 				if err != nil {
 					return err
 				}
-				return a.showVersions(ctx, versions, &names{node: node}, time.Now())
+				return a.showVersions(ctx, versions, &names{node: node})
 			})
 		},
 	}
 	c.Flags().Var((*nonEmpty)(&owner), "owner", "for a per-owner key such as ~/role, the owner: a name, peer ID or ID suffix")
+	c.Flags().StringVar(&prefix, "prefix", "", "list the changes of all keys that begin with this text; '' selects every key")
 	return c
 }
 
-func (a *app) showVersions(ctx context.Context, versions api.Versions, who *names, now time.Time) error {
+// argsOrPrefix accepts either the named arguments, or none and the flag --prefix.
+func argsOrPrefix(names ...string) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if !c.Flags().Changed("prefix") {
+			return exactArgs(names...)(c, args)
+		}
+		if len(args) > 0 {
+			return usageError("--prefix cannot be used with %s", names[0])
+		}
+		return refuseFlags(c, "--prefix", "owner")
+	}
+}
+
+// refuseFlags returns an error if one of the named flags was given. with names what excludes them.
+func refuseFlags(c *cobra.Command, with string, names ...string) error {
+	for _, name := range names {
+		if c.Flags().Changed(name) {
+			return usageError("--%s cannot be used with %s", name, with)
+		}
+	}
+	return nil
+}
+
+func (a *app) showVersions(ctx context.Context, versions api.Versions, who *names) error {
 	if a.json {
 		return a.writeJSON(struct {
-			Schema   string          `json:"schema"`
-			Versions []api.PastValue `json:"versions"`
-			Cut      bool            `json:"cut"`
-			Cause    string          `json:"cause,omitempty"`
-		}{"p2pnode.history/v1", orEmpty(versions.Items), versions.Cut, versions.Cause})
+			Schema   string           `json:"schema"`
+			Versions []api.PastValue  `json:"versions"`
+			Cut      bool             `json:"cut"`
+			Cause    string           `json:"cause,omitempty"`
+			Gaps     []api.HistoryGap `json:"gaps,omitempty"`
+		}{"p2pnode.history/v1", orEmpty(versions.Items), versions.Cut, versions.Cause, versions.Gaps})
 	}
 	if a.quiet {
 		for _, v := range versions.Items {
@@ -51,63 +84,65 @@ func (a *app) showVersions(ctx context.Context, versions api.Versions, who *name
 		}
 		return nil
 	}
-	t := a.table("VER", "OWNER", "SIZE", "WRITTEN", "VALUE", "")
+	t := a.table("VER", "WRITER", "SIZE", "WRITTEN", "VALUE", "")
 	for _, v := range versions.Items {
-		bytes, value, note := size(v.Size), "(binary)", ""
-		switch {
-		case v.Deleted:
-			bytes, value = none, cmp.Or(endingNotes[versions.Cause], "(deleted)")
-		case v.Text != nil:
-			value = cell(*v.Text, 32)
+		bytes, cause, note := size(v.Size), "", ""
+		if v.Deleted {
+			bytes = none
 		}
 		if v.Current {
-			note = "now"
+			cause, note = versions.Cause, "now"
 		}
-		t.row(v.Version, who.writer(ctx, v.Value), bytes, age(v.Written.Time, now), value, note)
+		t.row(v.Version, who.recorded(ctx, v.Value, v.Writer), bytes, historyTime(v.Written.Time), valueCell(v.Value, cause), note)
 	}
 	if err := t.write(); err != nil {
 		return err
 	}
 	if versions.Cut {
-		a.note("older versions are no longer stored")
+		a.note("older versions are not listed; 'p2pnode state history --prefix KEY' has all that are stored")
+	}
+	for _, g := range versions.Gaps[max(0, len(versions.Gaps)-maxGapNotes):] {
+		a.note("%s", describeGap(g))
+	}
+	if earlier := len(versions.Gaps) - maxGapNotes; earlier > 0 {
+		a.note("and %s, which --prefix lists", count(earlier, "earlier gap"))
 	}
 	return nil
 }
 
-func (a *app) stateRevertCommand() *cobra.Command {
-	var o api.WriteOptions
-	var ttl duration
-	var condition writeCondition
-	c := &cobra.Command{
-		Use:   "revert KEY VERSION",
-		Short: "Restore an earlier value of a key",
-		Long: `Set a key to the value that it had at one of the versions that 'p2pnode state history KEY' lists. This writes a new version and
-does not remove any version from the history.`,
-		Args: exactArgs("KEY", "VERSION"),
-		RunE: func(c *cobra.Command, args []string) (err error) {
-			if err := checkWait(o.Wait); err != nil {
-				return err
-			}
-			to, err := input.Int[uint64](args[1])
-			if err != nil || to == 0 {
-				return usageError("VERSION %q: must be a positive integer", args[1])
-			}
-			if err := condition.apply(c.Flags(), &o); err != nil {
-				return err
-			}
-			o.TTL = ttl.d
-			return a.write(c.Context(), o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
-				w, err := node.Revert(ctx, args[0], to, o)
-				if err != nil {
-					return err
-				}
-				return a.showWritten(ctx, node, w)
-			})
-		},
+// maxGapNotes is how many gaps follow the versions of a key. Every restart adds one.
+const maxGapNotes = 3
+
+// historyTime formats t in the local zone, as --to accepts it.
+func historyTime(t time.Time) string {
+	if t.IsZero() {
+		return none
 	}
-	f := c.Flags()
-	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
-	condition.addFlags(f, "write")
-	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
-	return c
+	return t.Local().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// valueCell abbreviates a value. cause is why a value that is gone was removed, or "" for a delete.
+func valueCell(v api.Value, cause string) string {
+	switch {
+	case v.Deleted:
+		return cmp.Or(endingNotes[cause], "(deleted)")
+	case v.Text != nil:
+		return cell(*v.Text, 32)
+	}
+	return "(binary)"
+}
+
+// recorded returns the name that the writer of v had, or else its present one.
+func (n *names) recorded(ctx context.Context, v api.Value, name string) string {
+	if name != "" {
+		return cell(name, 32)
+	}
+	return n.writer(ctx, v)
+}
+
+func describeGap(g api.HistoryGap) string {
+	if g.From.IsZero() {
+		return "gap before " + historyTime(g.To.Time) + ": " + plain(g.Detail)
+	}
+	return "gap from " + historyTime(g.From.Time) + " to " + historyTime(g.To.Time) + ": " + plain(g.Detail)
 }

@@ -19,6 +19,7 @@ type rows struct {
 	app     *app
 	lines   [][]string
 	columns []column
+	remarks map[int]string // the text that follows a line, by the line's index
 }
 
 type column struct {
@@ -49,6 +50,14 @@ func (r *rows) row(cells ...any) {
 	}
 }
 
+// remark adds a line that is not divided into columns.
+func (r *rows) remark(text string) {
+	if r.remarks == nil {
+		r.remarks = map[int]string{}
+	}
+	r.remarks[len(r.lines)-1] += text + "\n"
+}
+
 func (r *rows) add(line []string) {
 	r.lines = append(r.lines, line)
 	for i, s := range line {
@@ -65,7 +74,7 @@ func (r *rows) write() error {
 		lineBytes += c.width + len("  ")
 	}
 	out := make([]byte, 0, len(r.lines)*lineBytes)
-	for _, line := range r.lines {
+	for n, line := range r.lines {
 		for i, s := range line {
 			padding := strings.Repeat(" ", r.columns[i].width-displayWidth(s))
 			if !r.columns[i].hasText {
@@ -74,6 +83,7 @@ func (r *rows) write() error {
 			out = append(append(append(out, s...), padding...), "  "...)
 		}
 		out = append(bytes.TrimRight(out, " "), '\n')
+		out = append(out, r.remarks[n]...)
 	}
 	_, err := r.app.out.Write(out)
 	return err

@@ -68,13 +68,10 @@ func (t *Topic) ask(ctx context.Context, member gossipstate.ID) Agreement {
 	if a.Err == nil {
 		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(answer.items), Owners: len(answer.items)}
 		a.Digest.Disputed = answer.disputes
-		a.Err = t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(answer.items) })
+		a.Err = t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = countNewer(tt.State.Items(), answer.items) })
 	}
 	return a
 }
-
-// behind counts the owners for which items is older than this replica's state.
-func (tt *topicState) behind(items []wire.Item) int { return countNewer(tt.State.Items(), items) }
 
 // countNewer counts the owners for which held is newer than items.
 func countNewer(held, items []wire.Item) int {

@@ -95,6 +95,9 @@ type Config struct {
 	// AdvertiseAddrs publishes the host's addresses as Description.Addrs and keeps them up to date, so that other members can list them
 	// and dial this node without having met it. Default false.
 	AdvertiseAddrs bool
+	// Observe, if not nil, gets every event of the user's keys, and the time of its batch. Unlike a watcher it misses none. It runs in
+	// the event loop, so it must not block, use the replica, or modify the event's slices.
+	Observe func(topic string, at time.Time, e Event)
 	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
 	// New and Subscribe return ErrForeignStore if it was used with another Network; see also CheckStore.
 	Store *store.Store

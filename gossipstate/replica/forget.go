@@ -42,11 +42,7 @@ func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 // MembersBehind returns the members that have been away or unwell since before a delete whose tombstone has been dropped.
 // They fetch the state afresh when they recover. Errors: ErrStopped and that of ctx.
 func (r *Replica) MembersBehind(ctx context.Context) (members []peer.ID, err error) {
-	err = r.do(ctx, func(t *loop) {
-		for _, id := range t.view.Life.Behind() {
-			members = append(members, PeerOf(id))
-		}
-	})
+	err = r.do(ctx, func(t *loop) { members = peersOf(t.view.Life.Behind()) })
 	return members, err
 }
 

@@ -206,6 +206,9 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 		r := recentEvent{now, e, Cause(holder.CauseOf(&e, holder.Cause(cause), access.On(tt.Name))), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
+		if tt.observe != nil && tt.Name != wire.Members && !gossipstate.Internal(e.Key) {
+			tt.observe(tt.Name, now, tt.eventOf(&r, tt.seq))
+		}
 		var out *Event // built once, and only if a watcher wants it
 		for f, prefix := range tt.feeds {
 			if !strings.HasPrefix(e.Key, prefix) {

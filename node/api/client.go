@@ -184,7 +184,7 @@ func (c *Client) At(ctx context.Context, key, owner string, version uint64) (Val
 }
 
 // History returns the known versions of a key: the current value, values of other owners that lost a conflict, and values
-// replaced since the node started. If there are none, the error is an *Error with the code not-found.
+// that were replaced or deleted. If there are none, the error is an *Error with the code not-found.
 func (c *Client) History(ctx context.Context, key, owner string) (Versions, error) {
 	return get[Versions](ctx, c, keyPath(stateKeys, key), c.params("owner", owner, "history", "true"))
 }

@@ -278,11 +278,12 @@ func printable(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' && r != '\r' })
 }
 
-func versionsOf(v replica.Versions) Versions {
+func versionsOf(v node.KeyHistory) Versions {
 	out := Versions{Items: make([]PastValue, len(v.Values)), Cut: v.Cut, Cause: string(v.Cause)}
 	for i := range v.Values {
-		out.Items[i] = PastValue{valueOf(v.Values[i]), i == 0 && v.Current}
+		out.Items[i] = PastValue{valueOf(v.Values[i].Value), i == 0 && v.Current, v.Values[i].Writer}
 	}
+	out.Gaps = list(v.Gaps, gapOf)
 	return out
 }
 

@@ -55,7 +55,7 @@ type permission struct {
 var permissions = byRoute(map[permission][]string{
 	{scopeRead, noKeys}:       {"GET /livez", "GET /readyz", "GET /openapi.json", "GET /v1/version", "GET /v1/node"},
 	{scopeRead, keyInPath}:    {"GET /v1/state/{key...}", "GET /v1/proof/{key...}"},
-	{scopeRead, keysInQuery}:  {"GET /v1/state", "GET /v1/watch/state"},
+	{scopeRead, keysInQuery}:  {"GET /v1/state", "GET /v1/watch/state", "GET /v1/history", "GET /v1/history/revert"},
 	{scopeWrite, keyInPath}:   {"PUT /v1/state/{key...}", "DELETE /v1/state/{key...}"},
 	{scopeWrite, keysInQuery}: {"DELETE /v1/state"},
 	{scopeWrite, keysInBody}:  {"POST /v1/txn"},

@@ -38,6 +38,7 @@ func (s *Server) register(api huma.API) {
 	s.registerHandlers(api)
 	s.registerAccess(api)
 	s.registerState(api)
+	s.registerHistory(api)
 	s.registerAggregates(api)
 	s.registerCatalog(api)
 	s.registerServices(api)

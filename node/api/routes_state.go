@@ -205,7 +205,7 @@ type GetParams struct {
 
 type oneInput struct {
 	GetParams
-	History bool   `query:"history" doc:"return all versions that this node has: values of other owners that lost a conflict, and values replaced since the node started"`
+	History bool   `query:"history" doc:"return all versions that this node has: values of other owners that lost a conflict, and values that were replaced or deleted"`
 	At      string `query:"at" pattern:"^[1-9][0-9]{0,19}$" patternDescription:"decimal digits" doc:"return this version of the entry, if the node still has it"`
 	Raw     bool   `query:"raw" doc:"return exactly the bytes of the value, with its stored Content-Type, instead of JSON"`
 }
@@ -234,7 +234,7 @@ func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 		return nil, err
 	}
 	if in.History || in.At != "" {
-		return s.past(ctx, t, in, owner)
+		return s.past(ctx, in, owner)
 	}
 	v, err := t.Get(ctx, in.Key, owner)
 	if err == nil && v.Deleted {
@@ -247,17 +247,17 @@ func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 }
 
 // past responds with a key's history, or with one version from it.
-func (s *Server) past(ctx context.Context, t *replica.Topic, in *oneInput, owner peer.ID) (*valueOutput, error) {
-	versions, err := t.History(ctx, in.Key, owner)
+func (s *Server) past(ctx context.Context, in *oneInput, owner peer.ID) (*valueOutput, error) {
+	at, err := strconv.ParseUint(cmp.Or(in.At, "0"), 10, 64)
+	if err != nil {
+		return nil, invalid("query.at", in.At, "is not a number below 2^64")
+	}
+	versions, err := s.node.KeyHistory(ctx, in.Topic, in.Key, owner, gossipstate.Clock(at))
 	if err != nil {
 		return nil, s.fail(err, in.Key)
 	}
 	if in.History {
 		return &valueOutput{Body: versionsOf(versions)}, nil
-	}
-	at, err := strconv.ParseUint(in.At, 10, 64)
-	if err != nil {
-		return nil, invalid("query.at", in.At, "is not a number below 2^64")
 	}
 	v, ok := versions.At(gossipstate.Clock(at))
 	if !ok || v.Deleted {

@@ -309,7 +309,8 @@ type Value struct {
 // PastValue is one version of a key, past or current.
 type PastValue struct {
 	Value
-	Current bool `json:"current"` // this is the current version
+	Current bool   `json:"current"` // this is the current version
+	Writer  string `json:"writer,omitempty" doc:"the name that the writer had then"`
 }
 
 // Versions holds the known versions of one key, newest first. If two owners wrote the same version, the winner comes first.
@@ -318,6 +319,8 @@ type Versions struct {
 	NextCursor *string     `json:"next_cursor"` // always null: the list fits in one page
 	Cut        bool        `json:"cut"`         // older versions were dropped to stay within the history limits
 	Cause      string      `json:"cause,omitempty" doc:"why the key is gone, if it was not deleted: expired, forgotten, access or withdrawn"`
+
+	Gaps []HistoryGap `json:"gaps,omitempty" doc:"the gaps of the history since the oldest of these versions was written"`
 }
 
 // Wait reports how far a write had replicated when the response was sent.

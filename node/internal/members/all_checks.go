@@ -9,16 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
-)
-
-const (
-	limitsKey   = "node.limits"
-	currentWord = "v0.10" // in limitsKey; the nodes that lack it announce no failing checks
 )
 
 // OthersChecks returns one check for each other member that needs attention, sorted by name, and then one that counts the rest.
@@ -32,7 +24,7 @@ func (o *Monitor) OthersChecks(ctx context.Context) ([]feature.Check, error) {
 	if err != nil {
 		return nil, err
 	}
-	reporting, err := o.reporting(ctx)
+	outdated, err := o.Replica.LacksTopicRules(ctx) // both came with release 0.10
 	if err != nil {
 		return nil, err
 	}
@@ -47,10 +39,10 @@ func (o *Monitor) OthersChecks(ctx context.Context) ([]feature.Check, error) {
 		case m.Status == "left" && !isPermanent:
 		case m.Status != "alive", len(m.Failing) > 0:
 			checks = append(checks, o.memberCheck(m))
-		case reporting[m.ID]:
-			healthy++
-		default:
+		case slices.Contains(outdated, m.ID):
 			silent = append(silent, m.Member)
+		default:
+			healthy++
 		}
 	}
 	all := healthy + len(silent) + len(checks)
@@ -77,20 +69,4 @@ func (o *Monitor) memberCheck(m Member) feature.Check {
 		c.Status = feature.CheckWarn
 	}
 	return c
-}
-
-// reporting returns the members whose release announces failing checks.
-func (o *Monitor) reporting(ctx context.Context) (map[peer.ID]bool, error) {
-	topic, err := o.Replica.Topic(wire.Members)
-	if err != nil {
-		return nil, err
-	}
-	values, err := topic.List(ctx, replica.ListOptions{Prefix: limitsKey})
-	all := map[peer.ID]bool{}
-	for _, v := range values {
-		if v.Key == limitsKey {
-			all[v.Owner] = slices.Contains(strings.Fields(string(v.Value)), currentWord)
-		}
-	}
-	return all, err
 }

@@ -187,6 +187,7 @@ func (ts *Set) joinTopic(ctx context.Context, name string) error {
 	if err := ts.Joining(name); err != nil {
 		return fmt.Errorf("joining topic %q: %w", name, err)
 	}
+	ts.History.Prepare(name)
 	if err := ts.Replica.JoinTopic(ctx, name); err != nil {
 		return err
 	}
@@ -206,6 +207,7 @@ func (ts *Set) leaveTopic(ctx context.Context, name string, o replica.LeaveOptio
 	if err != nil {
 		return errors.Join(err, ts.startServices(ctx, name))
 	}
+	ts.History.Remove(name)
 	ts.Log.Info("left a topic", "topic", name)
 	return nil
 }

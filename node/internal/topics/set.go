@@ -1,4 +1,4 @@
-// Package topics joins and leaves state topics, and runs the services of each: events, rings, aggregates and workers.
+// Package topics joins and leaves state topics, and runs the services of each: events, rings, aggregates, workers and its history.
 package topics
 
 import (
@@ -19,6 +19,7 @@ import (
 	ringlive "github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/history"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
@@ -54,6 +55,7 @@ type Config struct {
 	Broadcast broadcastlive.Config // without Topic and TraceFile
 	Estimates bool                 // see aggregatelive.Config
 	Work      worker.Config        // without Self, Workers, Kinds and Logger
+	History   *history.Service
 
 	Ready     <-chan struct{}                 // closed once topics may change
 	Joining   func(topic string) error        // called before the replica joins a topic
@@ -185,6 +187,7 @@ func (ts *Set) runServices(ctx context.Context, s *Services) error {
 	g.Go(func() error { return s.Rings.Run(ctx) })
 	g.Go(func() error { return s.Aggregator.Run(ctx) })
 	g.Go(func() error { return ts.runPool(ctx, s.Pool) })
+	g.Go(func() error { ts.History.Run(ctx, s.Name); return nil })
 	select {
 	case <-s.stop:
 		cancel()
