@@ -65,8 +65,10 @@ interface Entry {
 }
 type OpenKey = Pick<Entry, 'key' | 'owner' | 'shared'>
 interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string, alike?: string[] }
-interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> { value: string | null, text?: string, content_type: string, author?: string, current: boolean }
-interface Versions { items?: Version[], cut?: boolean, cause?: string, error?: Failure }
+interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> {
+  value: string | null, text?: string, content_type: string, author?: string, writer?: string, current: boolean
+}
+interface Versions { items?: Version[], cut?: boolean, gaps?: object[], cause?: string, error?: Failure }
 interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string, old?: Entry, winner?: Entry }
 interface Watching { node: string, at: number }
 interface Transition { id: string, name: string, from: string, to: string, accusers: string[] | null, reason: string, at: string }

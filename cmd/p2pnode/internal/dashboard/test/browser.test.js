@@ -229,6 +229,18 @@ describe('the dashboard', { skip }, () => {
     await mock.stop()
   })
 
+  test('names a writer that is no longer a member, and says that a history has gaps', async () => {
+    const responses = network(['laptop']), version = { key: 'flag', owner: 'peer-9', version: '3', text: 'on', size: 2 }
+    responses['/v1/state'] = { items: [version] }
+    responses['/v1/state/flag'] = { items: [{ ...version, current: true, writer: 'old-shop' }], gaps: [{}] }
+    const mock = await lab.dashboard('--api', await lab.mockNode('history', responses)), other = await lab.open(mock)
+    await press(other, 'Open flag')
+    await shows(other, 'dialog tbody tr', /v3.*old-shop/s)
+    await shows(other, '#gaps', 'may be missing')
+    await other.close()
+    await mock.stop()
+  })
+
   test('shows jobs, rings, aggregates and locks', async () => {
     await lab.cli('--node n2 ring join cache')
     await lab.cli('--node n3 agg set load 42')

@@ -10,11 +10,17 @@ const PREVIEW = 256 // characters of a value in a table or a question
 export const preview = ({ deleted, text, size }) => deleted ? html`<i class="dim">deleted</i>` : size === 0 ? html`<i class="dim">empty</i>`
   : text ? html`<code>${text.slice(0, PREVIEW)}${text.length > PREVIEW && '…'}</code>` : html`<i class="dim">binary, ${bytes(size)}</i>`
 
+/**
+ * Names the original writer. The history has the name of one that is no longer a member.
+ * @param {{owner: string, author?: string, writer?: string}} v
+ */
+export const writerName = ({ owner, author = owner, writer }) => state.names.get(author) ?? writer ?? nameOf(author)
+
 /** @param {(Entry | Version) & {author?: string, content_type?: string}} v */
 export function facts(v) {
   const now = state.view?.at ?? Date.now()
   return [
-    `Version ${v.version} by ${nameOf(v.author ?? v.owner)}`, v.author && `kept by ${nameOf(v.owner)}`, v.written && `${age(v.written, now)} ago`,
+    `Version ${v.version} by ${writerName(v)}`, v.author && `kept by ${nameOf(v.owner)}`, v.written && `${age(v.written, now)} ago`,
     !v.deleted && bytes(v.size), v.content_type, v.expires && Date.parse(v.expires) > now && `expires in ${age(now, Date.parse(v.expires))}`,
   ].filter(Boolean).join(' · ')
 }

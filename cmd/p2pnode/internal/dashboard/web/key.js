@@ -1,10 +1,10 @@
 // One key: its whole value, its history and its editor.
 
-import { facts, preview, replacing } from './entry.js'
+import { facts, preview, replacing, writerName } from './entry.js'
 import { age } from './format.js'
 import { Outcome } from './outcome.js'
 import { attempt, report } from './server.js'
-import { currentTopic, nameOf, state, update } from './store.js'
+import { currentTopic, state, update } from './store.js'
 import { fromEditor, toEditor } from './value.js'
 import { Component } from './vendor/preact.module.js'
 import { Badge, Copy, Dialog, field, html, isRepeated, Refusal, Table, Waiting } from './widgets.js'
@@ -151,7 +151,7 @@ class KeyDialog extends Component {
   }
 
   render() {
-    const { items = [], error, cause, cut } = state.versions ?? {}, { draft, picked } = this.state
+    const { items = [], error, cause, cut, gaps } = state.versions ?? {}, { draft, picked } = this.state
     const newest = !draft || draft.warned ? items[0] : undefined // beside the editor, only a value that someone else has written
     const shown = items.find((v) => versionID(v) === picked) ?? newest
     return html`<${Dialog} title=${this.props.entry.key} kind="side key" mayClose=${this.mayDiscard} onClose=${() => update({ opened: null, versions: null })}>
@@ -165,10 +165,11 @@ class KeyDialog extends Component {
         ${items.map((v) => html`<tr aria-current=${v === shown}>
           <td><button type="button" class="link" aria-label="Version ${v.version}" onClick=${() => this.setState({ picked: versionID(v) })}>
             v${v.version}</button> ${v.current && html`<span class="dim">current</span>`}</td>
-          <td class="clip value">${preview(v)}</td><td class="whole">${nameOf(v.author ?? v.owner)}</td>
+          <td class="clip value">${preview(v)}</td><td class="whole">${writerName(v)}</td>
           <td class="wide">${age(v.written, state.view?.at ?? 0)}</td>
         </tr>`)}<//>
-      <p class="dim">${cut && 'Older versions were dropped. '}A node keeps replaced values only until it restarts.</p>
+      <p class="dim">These are the versions that this node has recorded.${cut && ' Older ones are left out.'}</p>
+      ${gaps && html`<p class="dim" id="gaps">Its history has gaps, so some versions may be missing.</p>`}
     <//>`
   }
 }
