@@ -53,7 +53,7 @@ func TestEarlierValuesCanBeListedReadAndRestored(t *testing.T) {
 
 	_, err = s.client.History(t.Context(), "nothing", "")
 	require.Equal(t, node.CodeNotFound, codeOf(t, err))
-	for i := range labConfig("").State.History + 2 {
+	for i := range 64 + 1 { // one more than are listed
 		set(t, s.client, "cut", fmt.Sprint(i))
 	}
 	history, err = s.client.History(t.Context(), "cut", "n1")

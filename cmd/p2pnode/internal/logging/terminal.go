@@ -8,7 +8,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -86,9 +85,10 @@ func fieldText(value any) string {
 	return strings.Join(items, ",")
 }
 
+// quoteIfNeeded shows where a text ends. Write escapes the whole line.
 func quoteIfNeeded(text string) string {
-	if text == "" || strings.ContainsAny(text, ` "`) {
-		return strconv.Quote(text)
+	if text == "" || strings.Contains(text, " ") {
+		return `"` + text + `"`
 	}
 	return text
 }
