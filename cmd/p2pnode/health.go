@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -82,17 +81,12 @@ func checkup(ctx context.Context, c *api.Client, all bool) (api.Health, error) {
 		health = c.HealthOfAll
 	}
 	h, err := health(ctx)
-	if err == nil && all && !coversMembers(h) {
+	if e, ok := errors.AsType[*api.Error](err); ok && all && e.Code == node.CodeValidation { // it does not know the parameter
 		return h, node.NewError(node.CodeBadUsage, nil, "the node runs release 0.9, which knows only its own health",
 			"restart it with this release, or ask another member")
 	}
 	h.Checks = append([]api.Check{answers}, h.Checks...)
 	return h, err
-}
-
-// coversMembers reports whether the node has honoured the request for all members. One that is starting fails anyway.
-func coversMembers(h api.Health) bool {
-	return h.Status == node.CheckFail || slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Name == "members" })
 }
 
 func milliseconds(d time.Duration) string {

@@ -133,7 +133,7 @@ func TestWatchOfMembersWithATagNamesAccusersAndTimeout(t *testing.T) {
 	a := &app{out: &out, err: &out}
 	require.Error(t, a.watchMembers(t.Context(), client, memberFilter{tags: []string{"zone"}}, false), "the stream broke off")
 	require.Contains(t, out.String(), "\n1 member: 0 alive, 1 suspect")
-	require.Contains(t, out.String(), "n2 12D3…gged  alive -> suspect  phi 9.1  (no beat for 2.1s)  by 12D3…user  timeout 3.2s\n")
+	require.Contains(t, out.String(), "n2 12D3…gged  alive -> suspect  (no beat for 2.1s)  by 12D3…user  timeout 3.2s\n")
 	require.NotContains(t, out.String(), "n3")
 	require.Contains(t, out.String(), "some changes were missed")
 }

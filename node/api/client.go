@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
@@ -129,9 +131,14 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
 }
 
-// StatusWithUserKeys is like Status, and sets TopicStatus.UserKeys. The node reads all keys for that.
+// StatusWithUserKeys is like Status, and sets TopicStatus.UserKeys. The node reads all keys for that. A node of release 0.9
+// leaves it nil.
 func (c *Client) StatusWithUserKeys(ctx context.Context) (Status, error) {
-	return get[Status](ctx, c, "/v1/status", params("user_keys", "true"))
+	s, err := get[Status](ctx, c, "/v1/status", params("user_keys", "true"))
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == node.CodeValidation { // it does not know the parameter
+		return c.Status(ctx)
+	}
+	return s, err
 }
 
 // Node returns the node's identity and addresses.

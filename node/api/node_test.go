@@ -374,6 +374,7 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/v1/members": {"get"}, "/v1/members/{id}": {"get"}, "/v1/events": {"get"},
 		"/v1/watch/members": {"get"}, "/v1/reload": {"post"}, "/v1/node/log-levels": {"get", "patch"}, "/v1/debug": {"get"},
 		"/v1/state": {"get", "delete"}, "/v1/state/{key}": {"get", "put", "delete"}, "/v1/watch/state": {"get"}, "/v1/digest": {"get"}, "/v1/txn": {"post"},
+		"/v1/history": {"get"}, "/v1/history/revert": {"get"},
 		"/v1/broadcast": {"get"}, "/v1/broadcast/{name}": {"post"}, "/v1/consumers": {"get"}, "/v1/consumers/{name}": {"put", "delete"}, "/v1/consumers/{name}/ack": {"post"},
 		"/v1/jobs": {"get", "post"}, "/v1/jobs/{id}": {"get", "delete"}, "/v1/jobs/{id}/cancel": {"post"}, "/v1/jobs/{id}/events": {"get"},
 		"/v1/mining":            {"get", "put"},

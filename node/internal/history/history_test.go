@@ -154,7 +154,7 @@ func TestChangeThatASyncBringsLateHidesTheTimeBetween(t *testing.T) {
 		gap         Gap
 		refusal     string
 	}{
-		"a large batch, which is pulled":  {written: 99, to: 100},
+		"a large batch, which is pulled":  {written: 90, to: 100},
 		"written after the time":          {written: 60, to: 50},
 		"written before the time":         {written: 40, to: 50, refusal: "reached this node only at"},
 		"written during a short downtime": {written: 98, to: 100, gap: Gap{second(97), second(99), Stopped}, refusal: "only at"},

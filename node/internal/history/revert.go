@@ -120,9 +120,18 @@ func (p *planner) checkArrival(first *Change) {
 	p.synced = true
 	switch written := first.New.Written; {
 	case !written.Before(p.to):
-	case written.Before(p.resumed), first.Time.Sub(written) >= leastCutOff: // otherwise it is just large, and was therefore pulled
+	case written.Before(p.resumed):
+		p.late = first
+	case first.Time.Sub(written) < leastCutOff: // an ordinary pull
+	case first.Time.Equal(p.to) && !skipsVersions(first): // the user has chosen this change, as of a large batch that took long
+	default:
 		p.late = first
 	}
+}
+
+// skipsVersions reports whether the key has had other values between the old and the new one.
+func skipsVersions(c *Change) bool {
+	return c.Old.Key != "" && c.New.Clock > c.Old.Clock+1
 }
 
 // refusal returns why the state at the time is not known, or nil.

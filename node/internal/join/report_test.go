@@ -47,6 +47,7 @@ func TestBootstrapCheckFailsAfterAFailedDialWithNoPeerConnected(t *testing.T) {
 	}, BootstrapCheck(bootstrap.State{Wanted: 2, Spared: 1, Alone: now}, now))
 	require.Equal(t, feature.Check{
 		Name: "bootstrap", Status: feature.CheckFail, Detail: "0 of 2 bootstrap peers connected for 3m", Hint: UnreachableHint,
+		Code:  "bootstrap-unreachable",
 		Lines: []string{"/dns4/b1/tcp/4747: connection refused", "/dns4/b2/udp/4747/quic-v1: no answer in 5 s"},
 	}, BootstrapCheck(bootstrap.State{Wanted: 2, Failures: inVain, Alone: now.Add(-200 * time.Second)}, now))
 }

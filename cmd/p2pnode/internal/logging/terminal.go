@@ -45,7 +45,9 @@ func (c terminalCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		values := zapcore.NewMapObjectEncoder()
 		f.AddTo(values)
 		for _, name := range slices.Sorted(maps.Keys(values.Fields)) {
-			line += "  " + name + "=" + quoteIfNeeded(fieldText(values.Fields[name]))
+			if text := fieldText(values.Fields[name]); text != "" {
+				line += "  " + name + "=" + quoteIfNeeded(text)
+			}
 		}
 	}
 	_, err := io.WriteString(c.out, display.Plain(line)+"\n")
@@ -64,7 +66,7 @@ func levelPrefix(level zapcore.Level) string {
 	return "error: "
 }
 
-// fieldText formats the value of a field. It joins the items of a list with commas.
+// fieldText formats the value of a field. It joins the items of a list or a map with commas.
 func fieldText(value any) string {
 	switch v := value.(type) {
 	case time.Time:
@@ -74,20 +76,26 @@ func fieldText(value any) string {
 	case fmt.Stringer, error:
 		return fmt.Sprint(v)
 	}
-	list := reflect.ValueOf(value)
-	if list.Kind() != reflect.Slice {
+	var items []string
+	switch v := reflect.ValueOf(value); v.Kind() {
+	case reflect.Slice:
+		for _, item := range v.Seq2() {
+			items = append(items, fieldText(item.Interface()))
+		}
+	case reflect.Map:
+		for key, item := range v.Seq2() {
+			items = append(items, fieldText(key.Interface())+": "+fieldText(item.Interface()))
+		}
+		slices.Sort(items)
+	default:
 		return fmt.Sprint(value)
-	}
-	items := make([]string, list.Len())
-	for i := range items {
-		items[i] = fieldText(list.Index(i).Interface())
 	}
 	return strings.Join(items, ",")
 }
 
 // quoteIfNeeded shows where a text ends. Write escapes the whole line.
 func quoteIfNeeded(text string) string {
-	if text == "" || strings.Contains(text, " ") {
+	if strings.Contains(text, " ") {
 		return `"` + text + `"`
 	}
 	return text
