@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/bootstrap/errno"
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
@@ -119,9 +121,24 @@ func (c *Client) Health(ctx context.Context) (Health, error) {
 	return get[Health](ctx, c, "/v1/health", nil)
 }
 
+// HealthOfAll is like Health, and adds checks for the other members; see node.Node.HealthOfAll.
+func (c *Client) HealthOfAll(ctx context.Context) (Health, error) {
+	return get[Health](ctx, c, "/v1/health", params("all", "true"))
+}
+
 // Status returns a summary of the node.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
+}
+
+// StatusWithUserKeys is like Status, and sets TopicStatus.UserKeys. The node reads all keys for that. A node of release 0.9
+// leaves it nil.
+func (c *Client) StatusWithUserKeys(ctx context.Context) (Status, error) {
+	s, err := get[Status](ctx, c, "/v1/status", params("user_keys", "true"))
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == node.CodeValidation { // it does not know the parameter
+		return c.Status(ctx)
+	}
+	return s, err
 }
 
 // Node returns the node's identity and addresses.
@@ -174,7 +191,7 @@ func (c *Client) At(ctx context.Context, key, owner string, version uint64) (Val
 }
 
 // History returns the known versions of a key: the current value, values of other owners that lost a conflict, and values
-// replaced since the node started. If there are none, the error is an *Error with the code not-found.
+// that were replaced or deleted. If there are none, the error is an *Error with the code not-found.
 func (c *Client) History(ctx context.Context, key, owner string) (Versions, error) {
 	return get[Versions](ctx, c, keyPath(stateKeys, key), c.params("owner", owner, "history", "true"))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -37,6 +38,7 @@ func (s *Server) register(api huma.API) {
 	s.registerHandlers(api)
 	s.registerAccess(api)
 	s.registerState(api)
+	s.registerHistory(api)
 	s.registerAggregates(api)
 	s.registerCatalog(api)
 	s.registerServices(api)
@@ -98,7 +100,11 @@ func (s *Server) nodeInfo(ctx context.Context, in *nodeInput) (*output[NodeInfo]
 	return &output[NodeInfo]{info}, nil
 }
 
-func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], error) {
+type statusInput struct {
+	UserKeys bool `query:"user_keys" doc:"add user_keys to each topic; this reads all keys"`
+}
+
+func (s *Server) status(ctx context.Context, in *statusInput) (*output[Status], error) {
 	st, err := s.node.Status(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
@@ -114,7 +120,31 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 	if st.Work.Running > 0 {
 		out.Work = s.runningJobs(ctx, st.Info.Topics)
 	}
+	if in.UserKeys {
+		for i := range out.Topics {
+			out.Topics[i].UserKeys = s.countUserKeys(ctx, out.Topics[i].Topic)
+		}
+	}
 	return &output[Status]{out}, nil
+}
+
+// countUserKeys returns the number of keys that a list of the whole topic shows, or nil if the topic cannot be read.
+func (s *Server) countUserKeys(ctx context.Context, topic string) *int {
+	t := s.topicOrNil(topic)
+	if t == nil || topic == gossipstate.Members {
+		return nil
+	}
+	keys := 0
+	for page := (replica.ListOptions{Limit: 1000}); ; {
+		values, err := listVisible(ctx, t, page)
+		if err != nil {
+			return nil
+		}
+		if keys += len(values); len(values) < page.Limit {
+			return &keys
+		}
+		page.After, page.AfterOwner = values[len(values)-1].Key, values[len(values)-1].Owner
+	}
 }
 
 func (s *Server) registerMembers(api huma.API) {
@@ -123,7 +153,7 @@ func (s *Server) registerMembers(api huma.API) {
 }
 
 type membersInput struct {
-	Status string `query:"status" enum:"alive,suspect,dead,left" doc:"only members with this status"`
+	Status string `query:"status" enum:"alive,suspect,dead,left,absent" doc:"only members with this status"`
 	Tag    string `query:"tag" maxLength:"512" doc:"only members with this tag: NAME, or NAME=VALUE; repeat the parameter to require several tags"`
 
 	tags []string // every value of the parameter tag
@@ -149,7 +179,7 @@ func (s *Server) members(ctx context.Context, in *membersInput) (*output[Page[Me
 }
 
 func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
-	all, err := s.node.Replica().Members(ctx)
+	all, err := s.node.Members(ctx)
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
@@ -158,7 +188,7 @@ func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
 		return nil, s.fail(err, "")
 	}
 	skew := s.node.Info().MaxClockSkew
-	return list(all, func(m replica.Member) Member { return memberOf(m, reach[m.ID], skew) }), nil
+	return list(all, func(m node.Member) Member { return memberOf(m, reach[m.ID], skew) }), nil
 }
 
 type memberInput struct {
@@ -166,7 +196,7 @@ type memberInput struct {
 }
 
 func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberStory], error) {
-	id, err := s.resolve(ctx, in.ID)
+	id, err := s.resolveWithAbsent(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -204,6 +234,18 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		return "", s.fail(err, "")
 	}
 	return findMember(members, who)
+}
+
+// resolveWithAbsent is like resolve, but also finds an absent member.
+func (s *Server) resolveWithAbsent(ctx context.Context, who string) (peer.ID, error) {
+	if _, err := peer.Decode(who); err == nil {
+		return s.resolve(ctx, who)
+	}
+	members, err := s.node.Members(ctx)
+	if err != nil {
+		return "", s.fail(err, "")
+	}
+	return findMember(list(members, func(m node.Member) replica.Member { return m.Member }), who)
 }
 
 // findMember returns the member that has the name or the ID suffix who.

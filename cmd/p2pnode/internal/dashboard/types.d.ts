@@ -13,6 +13,7 @@ interface Member {
   id: string, name: string, self: boolean, status: string, phi: number, last_heard: string | null, generation: string, version: string,
   neighbour: boolean, agrees: boolean, clock_offset_seconds: number | null, since: string | null, suspected_by: string[] | null,
   refuter: string, refuted_at: string | null, tags: Record<string, string> | null, reachability: string, addrs: string[] | null
+  failing?: string[]
 }
 interface Link { id: string, path: string, mesh: string[] | null }
 interface Peer extends Link { name: string, addr: string, transport: string, rtt_seconds: number | null }
@@ -54,7 +55,7 @@ interface AccessList { mode: string, open_members?: string[], held: boolean, rol
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
   consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList, miners?: Miner[]
-  job_count: number, ring_count: number
+  job_count: number, ring_count: number, topic_missing?: boolean, jobs_error?: Failure, locks_error?: Failure
   services?: { items: ServiceInstance[], total: number, healthy: number }
 }
 
@@ -64,9 +65,12 @@ interface Entry {
 }
 type OpenKey = Pick<Entry, 'key' | 'owner' | 'shared'>
 interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string, alike?: string[] }
-interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> { value: string | null, text?: string, content_type: string, author?: string, current: boolean }
-interface Versions { items?: Version[], cut?: boolean, cause?: string, error?: Failure }
+interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> {
+  value: string | null, text?: string, content_type: string, author?: string, writer?: string, current: boolean
+}
+interface Versions { items?: Version[], cut?: boolean, gaps?: object[], cause?: string, error?: Failure }
 interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string, old?: Entry, winner?: Entry }
+interface Watching { node: string, at: number }
 interface Transition { id: string, name: string, from: string, to: string, accusers: string[] | null, reason: string, at: string }
 interface Agreement { began: number, at: number, groups: string[][], sample: boolean }
 

@@ -164,6 +164,35 @@ describe('the dashboard', { skip }, () => {
     await other.close()
   })
 
+  test('says that the viewed node lacks the topic, and leads back', async () => {
+    const other = await lab.open(dashboard)
+    await other.getByLabel('Topic', { exact: true }).selectOption('bulk')
+    await other.getByLabel('Seen from').selectOption('n2')
+    await shows(other, '#missing-topic', 'n2 has not joined the topic bulk')
+    await shows(other, '#jobs', /cannot be read.*bulk/)
+    assert.deepEqual(await other.locator('[aria-label=Topic] option').allTextContents(), ['main', 'bulk (not joined)'])
+    await press(other, 'Show topic main')
+    await shows(other, '#keys tr', 'app/')
+    await other.close()
+  })
+
+  test('lists a key on one page only, whichever node rewrites it', async () => {
+    await lab.load('n1', 'main', Array.from({ length: 102 }, (_, i) => `paged/${100 + i}`))
+    const ids = new Map()
+    for (const name of ['n1', 'n2', 'n3']) ids.set(name, (await lab.cli(`--node ${name} id`)).trim())
+    const [first, , last] = [...ids.keys()].sort((a, b) => ids.get(a) < ids.get(b) ? -1 : 1) // entries of one key are ordered by owner
+    await hasKey(first, 'paged/199', 'paged/199')
+    await lab.cli(`--node ${first} state set paged/199 before --wait all`)
+    const other = await openFolder('paged/')
+    await shows(other, '#keys tr', /199\s*before/)
+    await press(other, 'Next')
+    await shows(other, '#keys tbody tr:first-child th', '200')
+    for (const key of ['199', '201']) await lab.cli(`--node ${last} state set paged/${key} after --wait all`)
+    await shows(other, '#keys tr', /201\s*after/)
+    assert.deepEqual(await other.locator('#keys tbody th').allInnerTexts(), ['200', '201'])
+    await other.close()
+  })
+
   test('shows an operator problems, addresses, topics, the access list and results', async () => {
     const mock = await lab.dashboard('--api', await lab.mockNode('fleet', fleet())), other = await lab.open(mock)
     await shows(other, '#members tbody tr:first-child', /web-17.*dead.*192\.0\.2\.17:4747.*main/s)
@@ -178,6 +207,36 @@ describe('the dashboard', { skip }, () => {
     await shows(other, '#members tbody tr:only-child', 'web-9')
     await other.setViewportSize({ width: 360, height: 740 })
     await eventually(async () => assert.equal(await other.evaluate(() => document.documentElement.scrollWidth), 360))
+    await other.close()
+    await mock.stop()
+  })
+
+  test('names the failing checks of members, and says when an absent one was last seen', async () => {
+    const responses = network(['laptop', 'fine', 'gone', 'lost', 'sick']), [, , gone, lost, sick] = responses['/v1/members'].items
+    Object.assign(gone, { status: 'absent', last_heard: new Date(2026, 2, 4, 5, 6).toISOString() })
+    lost.status = 'absent'
+    sick.failing = ['disk-full', MARKUP]
+    const mock = await lab.dashboard('--api', await lab.mockNode('sick', responses)), other = await lab.open(mock)
+    await shows(other, '#members tbody tr:first-child', /sick.*alive.*disk-full/s)
+    await shows(other, `${member('sick')} .badge`, MARKUP)
+    await shows(other, member('gone'), /absent\s*last seen 2026-03-04 05:06/)
+    await shows(other, member('lost'), /absent\s*last seen at an unknown time/)
+    await shows(other, '#members .note', '2 absent, 3 alive; 1 with failing checks')
+    await shows(other, 'header.top .badge.bad', '1 member failing')
+    await other.getByLabel('Find members').fill('disk-full')
+    await shows(other, '#members tbody tr:only-child', 'sick')
+    await other.close()
+    await mock.stop()
+  })
+
+  test('names a writer that is no longer a member, and says that a history has gaps', async () => {
+    const responses = network(['laptop']), version = { key: 'flag', owner: 'peer-9', version: '3', text: 'on', size: 2 }
+    responses['/v1/state'] = { items: [version] }
+    responses['/v1/state/flag'] = { items: [{ ...version, current: true, writer: 'old-shop' }], gaps: [{}] }
+    const mock = await lab.dashboard('--api', await lab.mockNode('history', responses)), other = await lab.open(mock)
+    await press(other, 'Open flag')
+    await shows(other, 'dialog tbody tr', /v3.*old-shop/s)
+    await shows(other, '#gaps', 'may be missing')
     await other.close()
     await mock.stop()
   })
@@ -206,6 +265,8 @@ describe('the dashboard', { skip }, () => {
     assert.equal(await page.locator('header.top .badge.good', { hasText: 'ready' }).count(), 0)
     await lab.cli('--node n2 service maintenance web off')
     await page.locator('#services-down').waitFor({ state: 'detached' })
+    await lab.cli('--node n2 service register cron')
+    await shows(page, '#services tr:has-text("cron") td', /^127\.0\.0\.1$/)
   })
 
   test('tells namesakes apart, and counts the items of a list', async () => {
@@ -289,6 +350,8 @@ describe('the dashboard', { skip }, () => {
   test('pauses a node, and sets delay and loss', async () => {
     await press(page, 'Pause n3')
     await shows(page, member('n3'), 'paused')
+    await shows(page, '#agreement', '2/3 agree')
+    assert.match(await lab.cli('testnet status --timeout 2m'), /\d of 3 agree.*^n3 .* paused /ms)
     await press(page, 'Resume n3')
     await page.getByRole('button', { name: 'Pause n3' }).waitFor()
     await page.getByLabel('Delay').selectOption('10')

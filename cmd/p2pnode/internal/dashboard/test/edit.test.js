@@ -1,8 +1,9 @@
 // What a click or an edit in the dashboard changes, in headless Chromium against a real testnet.
 
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, fleet, holdBack, Lab, press, setKey, shows, skip } from './helpers.js'
+import { eventually, fleet, holdBack, Lab, press, setKey, shows, skip, untilWatching } from './helpers.js'
 
 describe('edits and clicks', { skip }, () => {
   const lab = new Lab()
@@ -59,25 +60,27 @@ describe('edits and clicks', { skip }, () => {
     assert.deepEqual([type, Math.round((Date.parse(expires) - Date.now()) / 3_600_000)], ['text/x-later', 5])
   })
 
-  test('warns again of each further write', async () => {
-    await write('set busy 1')
+  test('saves and deletes anyway after further writes, and keeps the current content type', async () => {
+    await write('set busy 1 --content-type text/x-first')
     const page = await edit('busy', 'mine')
-    for (const [theirs, button] of [['second', 'Save'], ['third', 'Save anyway']]) {
-      await write(`set busy ${theirs}`)
-      await press(page, button)
-      await shows(page, '#whole-value', theirs)
-      await holds('busy', theirs)
-    }
+    await write('set busy second --content-type text/x-second')
+    await press(page, 'Save')
+    await shows(page, '#whole-value', 'second')
+    await holds('busy', 'second')
+    await page.route('**/api/actions?*', async (route) => { // like a busy writer, this changes the key between each click and its write
+      await write('set busy latest --content-type text/x-latest')
+      await route.continue()
+    })
     await press(page, 'Save anyway')
-    await holds('busy', 'mine')
     await shows(page, '#whole-value', 'mine')
+    const { text, content_type: type } = await entry('busy')
+    assert.deepEqual([text, type], ['mine', 'text/x-latest'])
     await press(page, 'Delete…')
-    for (const [theirs, button] of [['fifth', 'Delete key'], ['sixth', 'Delete key anyway']]) {
-      await write(`set busy ${theirs}`)
-      await press(page, button)
-      await shows(page, '#replaced', theirs)
-      await holds('busy', theirs)
-    }
+    await press(page, 'Delete key')
+    await shows(page, '#replaced', 'latest')
+    await holds('busy', 'latest')
+    await press(page, 'Delete key anyway')
+    await shows(page, '#whole-value', 'deleted')
   })
 
   test('saves the expiry that the editor announces', async () => {
@@ -100,7 +103,6 @@ describe('edits and clicks', { skip }, () => {
     await press(page, 'Open ttl')
     await write('del ttl')
     await shows(page, '#whole-value', 'deleted')
-    await page.locator('dialog tbody button').nth(1).click()
     await press(page, 'Restore…')
     await shows(page, '#editing', 'will not expire')
     await press(page, 'Save')
@@ -259,6 +261,25 @@ describe('edits and clicks', { skip }, () => {
     await press(deleting, 'Delete key')
     await shows(deleting, '#replaced', winner)
     for (const node of ['n1', 'n2']) assert.equal((await entry('tie', node)).text, winner)
+  })
+
+  test('says that an edit on a node that was cut off has lost', async () => {
+    await write('set contested 1')
+    await write('set remote 1')
+    const single = await lab.dashboard('--write', '--home', join(lab.dir, 'default', 'n1'))
+    const page = await open(), alone = await lab.open(single, { failing: true }), edits = [[page, 'contested'], [alone, 'remote']]
+    await untilWatching(lab, page, 'n2')
+    await lab.cli('testnet partition n1')
+    for (const [on, key] of edits) {
+      await press(await edit(key, 'mine', on), 'Save')
+      await shows(on, '#whole-value', 'mine')
+      assert.equal(await on.locator('#outcome').count(), 0)
+      for (const value of ['theirs', 'final']) await lab.cli(`--node n2 state set ${key} ${value}`)
+    }
+    await lab.cli('testnet heal')
+    await shows(page, '#outcome', /Your edit, version 2, lost a conflict.*version 3 by n2/s)
+    await shows(alone, '#outcome', /Your edit, version 2, (has )?lost a conflict.*version 3 by n2/s)
+    await single.stop()
   })
 
   test('keeps the buttons of the members in place, and off the figures', async () => {

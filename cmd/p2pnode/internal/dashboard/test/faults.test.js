@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, holdBack, Lab, press, shows, skip } from './helpers.js'
+import { eventually, holdBack, Lab, press, shows, skip, untilWatching } from './helpers.js'
 
 describe('a testnet with faults', { skip }, () => {
   const lab = new Lab()
   const LOSER = `pink-${'x'.repeat(150)}`
-  let page
+  let page, outsider
 
   const node = (name) => `#graph .node[data-name=${name}]`
   const names = (selector) => page.locator(selector).evaluateAll((all) => all.map((e) => e.dataset.name))
@@ -43,6 +43,20 @@ describe('a testnet with faults', { skip }, () => {
   })
   afterEach(() => assert.deepEqual(lab.errors.splice(0), []))
   after(() => lab.stop())
+
+  test('gives a lower bound for the holders of a write that was made before a reload, and has lost', async () => {
+    await lab.cli('testnet partition n1 n2 / n3 n4')
+    for (const name of ['n1', 'n3']) await lab.cli(`--node ${name} state set tie from-${name} --wait 1`)
+    await page.reload()
+    await shows(page, '#agreement', '2/4 agree')
+    for (const name of ['n1', 'n3']) await untilWatching(lab, page, name)
+    await lab.cli('testnet heal')
+    await shows(page, '#agreement', '4/4 agree')
+    const { text: winner } = JSON.parse(await lab.cli('--node n1 state get tie --json'))
+    await select('tie', 1, winner === 'from-n1' ? 'n3' : 'n1')
+    await shows(page, '#write', /lost to.*had it\s*≥[12]\/4/s)
+    assert.deepEqual(await names('#graph .node.lacks'), [])
+  })
 
   test('names what the page and testnet status compare, after a node was added during a split', async () => {
     await lab.cli('testnet partition n1 n2 / n3 n4')
@@ -90,6 +104,7 @@ describe('a testnet with faults', { skip }, () => {
     await shows(page, '#members tr[data-name=n4] .badge.plain', 'left')
     await shows(page, `${node('n4')} title`, 'n4: left')
     assert.doesNotMatch(await page.innerText('#events'), /kill n4/)
+    assert.match(await lab.cli('testnet status --timeout 2m'), /^n4 .* left /m)
   })
 
   test('does not credit a replaced write to a node that was down', async () => {
@@ -106,12 +121,30 @@ describe('a testnet with faults', { skip }, () => {
 
   test('says that it does not measure the arrival at a member from outside the testnet', async () => {
     const [bootstrap] = (await lab.cli('--node n1 id --addrs')).split('\n')
-    const outsider = lab.spawn(['run', '--home', join(lab.dir, 'mine'), '--name', 'mine', '--network', 'testnet-default', '--profile', 'local',
+    outsider = lab.spawn(['run', '--home', join(lab.dir, 'mine'), '--name', 'mine', '--network', 'testnet-default', '--profile', 'local',
       '--listen', '/ip4/127.0.0.1/tcp/0', '--bootstrap', bootstrap, '--log-level', 'error'])
     await shows(page, '#members tr[data-name=mine]', 'alive')
     await lab.cli('--node n1 state set joined yes')
     await select('joined', 1, 'n1')
     await shows(page, `${node('mine')}:not(.lacks) .after`, 'not measured')
+  })
+
+  test('draws the connections of a member from outside as working during a split, and names it as a bridge', async () => {
+    const apart = await eventually(async () => {
+      const { peers } = JSON.parse(await lab.cli(['--home', join(lab.dir, 'mine'), 'peers', '--json']))
+      assert.ok(peers.length > 1)
+      return peers.find(({ name }) => ['n1', 'n2', 'n4', 'n5'].includes(name)).name
+    })
+    await lab.cli(`testnet partition ${apart}`)
+    await shows(page, '#partition', apart)
+    const { place, cut } = await page.evaluate((selector) => ({
+      place: document.querySelector(selector).getAttribute('transform').slice('translate('.length, -1),
+      cut: document.querySelector('.drawing .edge.cut').getAttribute('d'),
+    }), node('mine'))
+    assert.ok(!cut.split(/[ML]/).includes(place), 'a cut connection ends at the member')
+    await shows(page, '#partition', 'Bridged by mine')
+    await shows(page, `${node('mine')} text`, 'bridge')
+    await lab.cli('testnet heal')
     await outsider.stop()
   })
 
@@ -123,6 +156,24 @@ describe('a testnet with faults', { skip }, () => {
       const shares = members.map((m) => `${Math.floor(1000 * m.partitions / partitions) / 10} %`)
       assert.deepEqual([shares.length, (await page.locator('#rings .holders').allInnerTexts()).sort()], [3, shares.sort()])
     })
+  })
+
+  test('shows the whole names of locks, rings and services, and whole tokens, at 1280 px', async () => {
+    const long = ['a', 'b'].map((end) => `payments_production_europe_west_migration_${end}`), locks = []
+    await lab.cli('--node n3 agg set load 1') // a third panel in their row
+    for (const name of long) {
+      await lab.cli(`--node n3 ring join ${name}`)
+      await lab.cli(`--node n3 service register ${name.replaceAll('_', '-')} --port 8080`)
+      locks.push(lab.spawn(['--node', 'n3', '--quiet', 'lock', 'run', name, '--value', name, '--ttl', '60s', '--', 'cat']))
+    }
+    await shows(page, '#aggregates th', 'load')
+    for (const panel of ['#locks', '#rings', '#services']) {
+      for (const end of ['a', 'b']) await shows(page, `${panel} th`, new RegExp(`migration.${end}`))
+      const cut = await page.locator(`${panel} .scroll, ${panel} tbody th`).evaluateAll((all) =>
+        all.filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.textContent))
+      assert.deepEqual(cut, [])
+    }
+    for (const lock of locks) await lock.stop()
   })
 
   test('marks the holder of a lock as stale while the voters have no majority', async () => {

@@ -28,6 +28,15 @@ export function age(time, now) {
 /** @param {number} at */
 export const clock = (at) => new Date(at).toTimeString().slice(0, 8)
 
+/**
+ * Returns a time as the local date, hour and minute.
+ * @param {string} time
+ */
+export function dateTime(time) {
+  const at = new Date(time), two = (/** @type {number} */ n) => String(n).padStart(2, '0')
+  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${two(at.getHours())}:${two(at.getMinutes())}`
+}
+
 /** @param {number} n */
 export const bytes = (n) => n < 1024 ? `${n} B` : n < 1 << 20 ? `${round(n / 1024)} KiB` : `${round(n / (1 << 20))} MiB`
 
@@ -38,6 +47,16 @@ export const amount = (n) => n === null ? '–' : Math.abs(n) >= 1e15 ? n.toExpo
 
 /** @param {number} share from 0 to 1; rounded down, so that 100 % means all */
 export const percent = (share) => `${Math.floor(share * 1000 + 1e-6) / 10} %`
+
+/**
+ * Shortens a text in the middle, because similar names usually differ at the end.
+ * @param {string} text
+ * @param {number} length of the result at most, in characters
+ */
+export function elide(text, length) {
+  const all = [...text], tail = Math.floor(length / 2)
+  return all.length <= length ? text : `${all.slice(0, length - tail - 1).join('')}…${all.slice(-tail).join('')}`
+}
 
 /** @param {string} id */
 export const shortID = (id) => `${id.slice(0, 4)}…${id.slice(-4)}`

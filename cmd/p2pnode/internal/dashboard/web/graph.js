@@ -1,7 +1,8 @@
 // The peer graph: a force layout of the members and their connections, on which the selected write spreads.
 
-import { count, duration } from './format.js'
-import { hasLost, inOrder, isCurrent } from './spread.js'
+import { count, duration, elide } from './format.js'
+import { bridges, groupsByID, isCut } from './partition.js'
+import { hasLost, inOrder, isCurrent, knowsAllArrivals } from './spread.js'
 import { currentTopic, hasEnded, shownWrite, state, update } from './store.js'
 import { Component } from './vendor/preact.module.js'
 import { Drawing, html, look, Panel, Picker } from './widgets.js'
@@ -18,13 +19,11 @@ const MAX_CIRCLE = 16 // up to so many nodes are nearly all connected to each ot
  * @typedef {import('./store.js').NodeRow} NodeRow
  */
 
-/** Returns each node's side of the partition, from -1 to 1, or 0 if there is none. */
+/** Returns each node's side of the partition, from -1 to 1, or 0 if there is none. Members from outside stand after the first group. */
 function sides() {
-  const groups = state.network?.faults.partition ?? []
-  return new Map(state.nodes.map(({ id, name }) => {
-    const i = groups.findIndex((group) => group.includes(name))
-    return [id, i < 0 || groups.length < 2 ? 0 : 2 * i / (groups.length - 1) - 1]
-  }))
+  const groups = groupsByID(), place = (/** @type {NodeRow} */ row) => groups.get(row.id) ?? 0.5
+  const places = [...new Set(state.nodes.map(place))].sort((a, b) => a - b)
+  return new Map(state.nodes.map((row) => [row.id, places.length < 2 ? 0 : 2 * places.indexOf(place(row)) / (places.length - 1) - 1]))
 }
 
 /**
@@ -32,7 +31,7 @@ function sides() {
  * @param {Map<string, number>} side
  */
 function edges(side) {
-  const { network, view, unreachable, agreement } = state, topic = currentTopic()
+  const { network, view, unreachable, agreement } = state, topic = currentTopic(), groups = groupsByID()
   if (unreachable && !(network && agreement)) return [] // no node reports them
   const ends = network?.nodes ?? (view ? [{ id: view.status.node.id, links: view.peers }] : [])
   const ended = new Set(state.nodes.filter((n) => hasEnded(n.process)).map((n) => n.id)) // its peers notice only later
@@ -41,7 +40,7 @@ function edges(side) {
   for (const { id, links } of ends) {
     for (const link of links.filter((l) => side.has(l.id) && side.has(id) && !ended.has(l.id))) {
       const [source, target] = [id, link.id].sort()
-      const kind = side.get(id) !== side.get(link.id) ? 'cut' : link.path === 'relay' ? 'relay' : link.mesh?.includes(topic) ? 'mesh' : 'direct'
+      const kind = isCut(groups, id, link.id) ? 'cut' : link.path === 'relay' ? 'relay' : link.mesh?.includes(topic) ? 'mesh' : 'direct'
       if (kind !== 'direct' || !all.has(source + target)) all.set(source + target, { source, target, kind })
     }
   }
@@ -116,7 +115,20 @@ class Layout {
  * @param {NodeRow} row
  * @param {import('./spread.js').Write} write
  */
-const isMeasured = ({ id, process }, write) => state.spread.knowsAllArrivals(write) && (Boolean(process) || state.spread.live.includes(id))
+const isMeasured = ({ id, process }, write) => knowsAllArrivals(write) && (Boolean(process) || state.spread.live.includes(id))
+
+/**
+ * Returns the label of a node that has a write.
+ * @param {import('./spread.js').Write} write
+ * @param {string} id
+ */
+function arrivalText(write, id) {
+  const arrival = write.arrivals.get(id)
+  if (id === write.entry.owner) return 'wrote'
+  if (!arrival) return write.watched ? 'later' : 'received'
+  if (!write.timed) return 'received'
+  return `${arrival.exact ? '+' : '≤ '}${duration(Math.max(arrival.after, 1))}`
+}
 
 /**
  * Draws one node around the origin.
@@ -124,14 +136,16 @@ const isMeasured = ({ id, process }, write) => state.spread.knowsAllArrivals(wri
  * @param {number} r its radius
  * @param {{key: string, delay: number, text: string} | undefined} arrival of the shown write
  * @param {boolean} unmeasured the node may have the shown write, although there is no arrival
+ * @param {boolean} bridge it connects the sides of a partition
  */
-function glyph(row, r, arrival, unmeasured) {
+function glyph(row, r, arrival, unmeasured, bridge) {
   const { name, status, member } = row
   const [tone, symbol] = look(status), labelled = state.nodes.length <= MAX_LABELS
   const phi = status === 'alive' || status === 'suspect' ? Math.min((member?.phi ?? 0) / SUSPECT_PHI, 1) : 0
   const size = member?.self && !labelled ? r + 3 : r
+  const facts = [status, bridge && 'a bridge across the partition', unmeasured && 'the arrival of the write is not measured']
   return html`
-    <title>${name}: ${status}${unmeasured && '; the arrival of the write is not measured'}</title>
+    <title>${name}: ${facts.filter(Boolean).join('; ')}</title>
     ${behindNAT(row) && html`<circle class="nat" r=${size + (labelled ? 8 : 3)} />`}
     <circle class="disc ${tone} ${member?.self ? 'self' : ''}" r=${size} />
     ${arrival && html`<g key=${arrival.key} class="arrival" style=${{ '--delay': `${arrival.delay}ms` }}>
@@ -142,7 +156,8 @@ function glyph(row, r, arrival, unmeasured) {
     ${unmeasured && labelled && html`<text class="after unmeasured" y=${r + 17}>not measured</text>`}
     ${phi > 0.15 && html`<circle class="phi" r=${size + 4} pathLength="1" stroke-dasharray="${phi} 1" transform="rotate(-90)" />`}
     ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" font-size=${Math.min(13.5, 2.2 * r / name.length)} y="4.5">${name}</text>`
-      : html`<text class="name outside" y=${-r - 8}>${name.length > 16 ? `${name.slice(0, 15)}…` : name}</text>`)}
+      : html`<text class="name outside" y=${-r - 8}>${elide(name, 16)}</text>`)}
+    ${bridge && html`<text class="after unmeasured" y=${-r - 23}>bridge</text>`}
     ${status !== 'alive' && html`<g class="flag ${tone}" transform=${labelled ? `translate(${0.8 * r} ${-0.8 * r})` : null}>
       <circle r=${labelled ? 8 : r} /><text y="4">${symbol}</text></g>`}`
 }
@@ -209,17 +224,17 @@ export class Graph extends Component {
     const { began, delays } = this.replay
     // While writes follow each other quickly, no replay would finish.
     const hurried = state.pinned === '' && [...state.spread.writes.values()].some((w) => w !== write && w.at > write.at - REPLAY)
-    const timed = inOrder(write).map(([id, { after, exact }], i) => {
+    const timed = inOrder(write).map(([id], i) => {
       if (!delays.has(id)) delays.set(id, hurried ? -REPLAY : Math.max(0, began + i * step - now))
-      const text = id === write.entry.owner ? 'wrote' : `${exact ? '+' : '≤ '}${duration(Math.max(after, 1))}`
-      return /** @type {const} */ ([id, { key, delay: delays.get(id), text }])
+      return /** @type {const} */ ([id, { key, delay: delays.get(id), text: arrivalText(write, id) }])
     })
-    const late = [...write.late.keys()].map((id) => /** @type {const} */ ([id, { key, delay: 0, text: 'later' }]))
+    const late = [...write.late.keys()].map((id) => /** @type {const} */ ([id, { key, delay: 0, text: arrivalText(write, id) }]))
     return new Map([...timed, ...late])
   }
 
   render() {
     const { shown, frozen } = this.state, { nodes } = state, side = sides(), write = shownWrite(), arrivals = this.arrivals()
+    const bridging = bridges()
     this.edges = edges(side)
     this.layout.arrange(side, this.edges, !frozen && !matchMedia('(prefers-reduced-motion: reduce)').matches)
     const kinds = { all: ['direct', 'cut', 'relay', 'mesh'], direct: ['direct', 'mesh'], mesh: ['mesh'] }[shown] ?? []
@@ -231,7 +246,7 @@ export class Graph extends Component {
         ${nodes.map((row) => {
           const arrival = arrivals.get(row.id), unmeasured = write !== undefined && !arrival && !isMeasured(row, write)
           return html`<g key=${row.id} class="node ${write && !arrival && !unmeasured ? 'lacks' : ''}" data-id=${row.id} data-name=${row.name}
-            onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrival, unmeasured)}</g>`
+            onClick=${() => update({ inspected: row.id })}>${glyph(row, r, arrival, unmeasured, bridging.includes(row.id))}</g>`
         })}`
     }
     const present = new Set(this.edges.map((e) => e.kind))

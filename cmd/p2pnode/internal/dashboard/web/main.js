@@ -13,13 +13,14 @@ import { KeyList } from './keys.js'
 import { Aggregates, Locks, Rings } from './layers.js'
 import { MemberDetails, Members } from './members.js'
 import { Mining } from './mining.js'
+import { bridges } from './partition.js'
 import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
 import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
-import { agreeing, currentTopic, partitionText, state, subscribe, update } from './store.js'
+import { agreeing, currentTopic, failingOf, nameOf, partitionText, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
-import { Topics } from './topics.js'
+import { MissingTopic, TopicPicker, Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
 import { Badge, Copy, html, Picker } from './widgets.js'
 import { Jobs } from './work.js'
@@ -28,22 +29,24 @@ const REDRAW = 50 // shortest time between two redraws, in milliseconds
 
 const simulating = () => location.hash === '#simulator'
 
-/** The state in one place. It is green only if the node is ready, has no problem and knows of no service that is down. */
+/** The state in one place. It is green only if the node is ready, has no problem, and knows of no failing member or service. */
 function Verdict() {
   const { view, unreachable } = state
   if (unreachable) return html`<${Badge} status="unreachable" />`
   if (!view) return null
   const down = servicesDown(), problems = view.status.problems ?? []
   const level = problems.some((p) => p.level === 'error') ? 'error' : 'warn'
-  if (view.ready && down.length + problems.length === 0) return html`<${Badge} status="ready" />`
+  const failing = state.nodes.filter((row) => failingOf(row).length > 0).map((row) => row.name)
+  if (view.ready && down.length + problems.length + failing.length === 0) return html`<${Badge} status="ready" />`
   return html`${!view.ready && html`<${Badge} status="not ready" />`}
     ${down.length > 0 && html`<span title=${down.join(', ')}><${Badge} status="down">${count(down.length, 'service')} down<//></span>`}
+    ${failing.length > 0 &&
+      html`<span title=${failing.join(', ')}><${Badge} status="failing">${count(failing.length, 'member')} failing<//></span>`}
     ${problems.length > 0 && html`<${Badge} status=${level}>${count(problems.length, 'problem')}<//>`}`
 }
 
 function Header() {
   const { view, network, query, unreachable } = state, status = view?.status, { most, of } = agreeing()
-  const topics = status?.topics.map((t) => t.topic).filter((topic) => topic !== 'members') ?? []
   return html`<header class="top">
     <h1 class="brand"><img src="icon.svg" alt="" />p2pnode</h1>
     ${state.session && html`<nav>
@@ -55,8 +58,7 @@ function Header() {
       ${network ? html`<label><span class="dim">seen from </span><${Picker} label="Seen from" value=${query.node}
           options=${(network.names.length > 0 ? network.names : [query.node]).map((name) => [name, name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
         : status && html`<b id="node-name">${status.node.name}</b>`}
-      ${topics.length > 1 && html`<label><span class="dim">topic </span><${Picker} label="Topic" value=${currentTopic()}
-          options=${topics.map((t) => [t, t])} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`}
+      <${TopicPicker} />
       ${status && html`<code class="dim wide" title=${status.node.id}>${shortID(status.node.id)}</code>`}
       ${status?.addrs?.length ? html`<span class="wide"><${Copy} text=${status.addrs[0]}>Copy address<//></span>` : null}
       ${state.session?.write === false && html`<span class="badge plain" title="Start the dashboard with --write to make changes.">read-only</span>`}
@@ -74,12 +76,14 @@ function Header() {
 function Notices() {
   const { view, network, unreachable, query } = state, problems = unreachable ? [] : view?.status.problems ?? []
   const hint = unreachable?.hint ?? (network?.nodes.length ? 'Choose another node under “seen from”.' : '')
-  const split = partitionText(network?.faults.partition ?? null)
+  const split = partitionText(network?.faults.partition ?? null), bridging = bridges().map(nameOf).join(', ')
   return html`
-    ${split && html`<p class="notice bad" id="partition" role="status"><b>Partitioned:</b> ${split}</p>`}
+    ${split && html`<p class="notice bad" id="partition" role="status"><b>Partitioned:</b> ${split}${bridging && html`<br />
+      <b>Bridged by ${bridging}:</b> the partition does not apply to members from outside the testnet, so writes still cross it.`}</p>`}
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
       <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail.replace(/\.$/, '')}.</b>
       ${view && ` Its data is ${age(view.at, Date.now())} old.`}${` ${sentence(hint)}`}</p>`}
+    <${MissingTopic} />
     ${!unreachable && servicesDown().length > 0 && html`<p class="notice bad" id="services-down" role="status">
       <b>No healthy instance:</b> ${servicesDown().join(', ')}</p>`}
     ${problems.length > 0 && html`<details class="notice ${problems.some((p) => p.level === 'error') ? 'bad' : 'warn'}" id="problems" open>

@@ -2,7 +2,7 @@
 
 import { readAddress } from './address.js'
 import { refreshKeys } from './browse.js'
-import { handlers, resetTestnet, resetTopic, state, update } from './store.js'
+import { editID, handlers, resetTestnet, resetTopic, state, update } from './store.js'
 
 const GONE = { detail: "'p2pnode ui' is not running", hint: 'Start it again, and open the new URL.' }
 const INTERRUPTED = { detail: 'the connection was interrupted', hint: 'The page connects again by itself.' }
@@ -85,6 +85,7 @@ export function select(change) {
     const failure = socket === stream && ((await request(path)).failure ?? INTERRUPTED) // a WebSocket does not report the reason
     if (!failure || socket !== stream) return
     handlers.unreachable(failure)
+    state.spread.skipped()
     update({ agreement: null })
     retry = setTimeout(() => select({}), RETRY)
   }
@@ -112,7 +113,10 @@ function followTestnet({ names, nodes }) {
  * @returns {Promise<{value?: Version, failure?: Failure}>}
  */
 export async function attempt(action, fields) {
-  const result = await request('actions', { body: { action, ...state.query, ...fields } })
+  const body = { action, ...state.query, ...fields }, { edits } = state
+  /** @type {{value?: Version, failure?: Failure}} */
+  const result = await request('actions', { body })
+  if (result.value) edits.set(editID(body.node, result.value.key), result.value)
   if (result.value || result.failure?.conflict) await refreshKeys(true)
   return result
 }

@@ -46,6 +46,7 @@ export const state = {
   /** @type {Keys | null} */ keys: null,
   /** @type {OpenKey | null} the key whose details are open */ opened: null,
   /** @type {Versions | null} of that key */ versions: null,
+  /** @type {Map<string, Version>} this page's latest write of each key, by editID */ edits: new Map(),
   /** @type {Question | null} the action that waits for a confirmation */ question: null,
 
   spread: new Spread(false),
@@ -81,6 +82,12 @@ export function update(change) {
 /** @param {string} id */
 export const nameOf = (id) => state.names.get(id) ?? id.slice(-6)
 
+/**
+ * @param {string} node
+ * @param {string} key
+ */
+export const editID = (node, key) => `${node} ${key}`
+
 export const currentTopic = () => state.query.topic || state.view?.status.state.topic || ''
 
 export const shownWrite = () => state.spread.writes.get(state.pinned) ?? [...state.spread.writes.values()].at(-1)
@@ -94,6 +101,12 @@ export function agreeing() {
 /** @param {Process} [process] */
 export const hasEnded = (process) => process?.state === 'killed' || process?.state === 'left'
 
+/**
+ * Returns the codes of a node's failing checks. They describe a running process, and are not current once its status is any other.
+ * @param {NodeRow} row
+ */
+export const failingOf = ({ status, member }) => ['alive', 'suspect'].includes(status) ? member?.failing ?? [] : []
+
 let serial = 0
 
 /**
@@ -106,8 +119,6 @@ function log(kind, text, { at = Date.now(), member, mark } = {}) {
   if (mark) state.marks = [...state.marks.slice(1 - MAX_EVENTS), { at, label: mark }]
 }
 
-const SHORT_NAME = 7 // after a longer name, the graph and the tables would cut off the mark
-
 /**
  * Adds the end of the peer ID to each name that several nodes have.
  * @param {NodeRow[]} rows
@@ -117,9 +128,7 @@ function distinguishNamesakes(rows) {
   const holders = new Map()
   for (const { name } of rows) holders.set(name, (holders.get(name) ?? 0) + 1)
   for (const row of rows) {
-    if (holders.get(row.name) === 1) continue
-    const mark = `(${row.id.slice(-6)})`
-    row.name = row.name.length <= SHORT_NAME ? `${row.name} ${mark}` : `${mark} ${row.name}`
+    if (holders.get(row.name) !== 1) row.name = `${row.name} (${row.id.slice(-6)})`
   }
 }
 
@@ -174,7 +183,7 @@ function logFaults(before, after) {
 
 /** Forgets the history that belongs to one topic. */
 export function resetTopic() {
-  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, alike: [], pinned: '' })
+  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, alike: [], pinned: '', edits: new Map() })
 }
 
 /** Forgets all that belongs to a testnet which another has replaced. */
@@ -216,6 +225,11 @@ export const handlers = {
     state.spread.compared(agreement)
     const { most, of } = agreeing()
     if (of) state.samples = [...state.samples.filter((s) => s.at > agreement.at - WINDOW), { at: agreement.at, share: most / of }]
+  },
+
+  /** @param {Watching} watching */
+  watching({ node, at }) {
+    state.spread.watchedSince.set(node, at)
   },
 
   /** @param {Change} change */
