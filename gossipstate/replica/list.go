@@ -37,13 +37,24 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	return values, nil
 }
 
+// endedEarlierPage reports whether rec has the key o.After, and an earlier page has listed it.
+func (o *ListOptions) endedEarlierPage(topic string, rec gossipstate.Record) bool {
+	switch {
+	case rec.Entry.Key != o.After:
+		return false
+	case gossipstate.Shared(topic, o.After): // it is listed once, even if another node has written it since
+		return true
+	}
+	return o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner
+}
+
 // selectRecords returns the records that o selects, as readers see them. owner is that of o.Owner.
 func (t *Reader) selectRecords(l *loop, tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
 	isLive := func(owner gossipstate.ID) bool {
 		return owner == tt.Self || l.view.Live.Status(owner) != 0 && !l.view.GoneFrom(owner, tt.Name)
 	}
 	for rec := range l.candidates(tt, o, owner) {
-		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
+		if o.endedEarlierPage(tt.Name, rec) || o.LiveOwners && !isLive(rec.Author()) {
 			continue
 		}
 		if lifetime.IsLegacyMark(rec.Entry.Key) || t.hides(rec.Entry.Key, o.Prefix) {

@@ -46,6 +46,17 @@ func TestPaginatedListEqualsTheFullList(t *testing.T) {
 	})
 }
 
+func TestASharedKeyIsOnOnePageWhoeverOwnsItNow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start(withFirstSync(0))
+		n.mustWrite(t, gossipstate.Mutation{Key: "k"})
+		formerOwner := n.host.ID()[:1] // sorts before the present one
+		rest, err := n.topic(t).List(t.Context(), ListOptions{After: "k", AfterOwner: formerOwner})
+		require.NoError(t, err)
+		require.Empty(t, rest)
+	})
+}
+
 func TestChangesBeginsWithoutASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start(withFirstSync(0))

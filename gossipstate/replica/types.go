@@ -60,7 +60,7 @@ type ListOptions struct {
 	AtRisk     bool    // only shared keys whose holders have been gone for Config.KeepAfter and that no node has adopted: see Unadopted
 
 	After      string  // only entries that follow this key
-	AfterOwner peer.ID // if set, also the entries under the key After whose owner follows this one
+	AfterOwner peer.ID // if set, also the entries under the owned key After whose owner follows this one
 	Limit      int     // the maximum number of entries; 0 means all
 }
 

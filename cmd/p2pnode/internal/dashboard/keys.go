@@ -87,8 +87,11 @@ func listKeys(ctx context.Context, c *api.Client, q url.Values) (keyPage, error)
 	last.Folder = last.Key != "" && last.Owner == ""
 	rows := []entry{}
 	for limit := pageRows + 1; len(rows) <= pageRows; {
-		key, owner := positionAfter(last)
-		batch, err := c.ListAfter(ctx, filter, key, owner, limit)
+		after := last.Key
+		if last.Folder {
+			after += "\xff" // no key holds this byte
+		}
+		batch, err := c.ListAfter(ctx, filter, after, last.Owner, limit)
 		if err != nil {
 			return keyPage{}, err
 		}
@@ -113,17 +116,6 @@ func listKeys(ctx context.Context, c *api.Client, q url.Values) (keyPage, error)
 		return page, nil
 	}
 	return page, markReplaced(ctx, c, page.Items)
-}
-
-// positionAfter returns the arguments with which ListAfter skips all that a row stands for.
-func positionAfter(row entry) (key, owner string) {
-	switch {
-	case row.Folder:
-		return row.Key + "\xff", "" // no key holds this byte
-	case gossipstate.Shared("", row.Key):
-		return row.Key, "" // it has one row, even if another node has written it since
-	}
-	return row.Key, row.Owner
 }
 
 // markReplaced finds the rows of one owner that are not the current write of their key.
