@@ -53,7 +53,7 @@ func TestGuide(t *testing.T) {
 		t.Skip("starts a testnet for each page")
 	}
 	t.Parallel()
-	for _, name := range []string{"keys", "batches", "topics", "membership", "queries", "voters", "work"} {
+	for _, name := range []string{"keys", "batches", "history", "topics", "membership", "queries", "voters", "work"} {
 		t.Run(name, func(t *testing.T) {
 			newReader(t).follow(readDoc(t, name+".md"))
 		})
