@@ -281,7 +281,7 @@ func printable(b []byte) bool {
 func versionsOf(v node.KeyHistory) Versions {
 	out := Versions{Items: make([]PastValue, len(v.Values)), Cut: v.Cut, Cause: string(v.Cause)}
 	for i := range v.Values {
-		out.Items[i] = PastValue{valueOf(v.Values[i].Value), i == 0 && v.Current, v.Values[i].Writer}
+		out.Items[i] = PastValue{valueOf(v.Values[i].Value), v.Values[i].Writer, i == 0 && v.Current}
 	}
 	out.Gaps = list(v.Gaps, gapOf)
 	return out

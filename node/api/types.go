@@ -309,8 +309,8 @@ type Value struct {
 // PastValue is one version of a key, past or current.
 type PastValue struct {
 	Value
-	Current bool   `json:"current"` // this is the current version
 	Writer  string `json:"writer,omitempty" doc:"the name that the writer had then"`
+	Current bool   `json:"current"` // this is the current version
 }
 
 // Versions holds the known versions of one key, newest first. If two owners wrote the same version, the winner comes first.

@@ -96,7 +96,11 @@ func (k *keyVersions) take(e Entry) bool {
 
 // IsWrite reports whether the writer of New has made the change. Otherwise Cause says why the value has gone.
 func (c *Change) IsWrite() bool {
-	return !slices.Contains([]replica.Cause{replica.CauseExpired, replica.CauseForgotten, replica.CauseAccess, replica.CauseWithdrawn}, c.Cause)
+	switch c.Cause {
+	case replica.CauseExpired, replica.CauseForgotten, replica.CauseAccess, replica.CauseWithdrawn:
+		return false
+	}
+	return true
 }
 
 func (k *keyVersions) add(v Version) {
