@@ -14,7 +14,7 @@ import (
 func announcedAfter(check, results string) (announced string) {
 	d, now := debouncer{}, time.Now()
 	for _, result := range results {
-		c := feature.Check{Name: check, Code: "some-code", Status: feature.CheckWarn}
+		c := feature.Check{Name: check, Code: "disk-full", Status: feature.CheckWarn}
 		if result == 'F' {
 			c.Status = feature.CheckFail
 		}
