@@ -117,7 +117,7 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 	var shed <-chan time.Time // set while this host is full
 	previous := c.shortage()
 	for {
-		var changed, news bool
+		var changed, news, onlyCandidates bool
 		select {
 		case <-ctx.Done():
 			return
@@ -126,8 +126,10 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			for range len(c.offers) { // a sync finds many peers at once, and one selection serves them all
 				c.take(<-c.offers)
 			}
+			onlyCandidates = true
 		case s := <-c.statuses:
 			c.table.setDeparted(s.id, s.departed, time.Now())
+			onlyCandidates = true
 		case f := <-c.calls:
 			f()
 		case s := <-c.streams:
@@ -164,6 +166,9 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 		case <-shed:
 			c.shed()
 			shed = nil
+		}
+		if !onlyCandidates {
+			c.countNeighbours()
 		}
 		c.updateGauges()
 		c.fill(ctx, due)
@@ -416,9 +421,9 @@ func (c *connector) speaks(id peer.ID) bool {
 	return false
 }
 
-// updateGauges counts the neighbours: directly connected peers that support a protocol of this network, or have not
+// countNeighbours counts the neighbours: directly connected peers that support a protocol of this network, or have not
 // been identified yet.
-func (c *connector) updateGauges() {
+func (c *connector) countNeighbours() {
 	neighbours := 0
 	for _, id := range c.peers() {
 		if c.host.Network().Connectedness(id) != network.Connected {
@@ -431,6 +436,10 @@ func (c *connector) updateGauges() {
 		}
 	}
 	c.count.neighbours.Store(int64(neighbours))
+}
+
+// updateGauges copies the sizes of the table for Stats.
+func (c *connector) updateGauges() {
 	c.count.candidates.Store(int64(len(c.table.byPeer)))
 	c.count.view.Store(int64(len(c.table.view.members)))
 	c.count.evicted.Store(c.table.evicted)

@@ -30,7 +30,7 @@ const (
 	// can thus hold only a few of the maxServing slots, however slowly it sends.
 	serveEvery = 5 * time.Second
 	serveBurst = 4
-	maxServing = 16
+	maxServing = 64
 )
 
 // exchanged is the result of an outbound exchange.
@@ -199,7 +199,7 @@ func (c *connector) serving(ctx context.Context, s network.Stream) error {
 		return errRefused
 	}
 	defer c.serves.Add(-1)
-	if err := s.Scope().ReserveMemory(maxExchange, network.ReservationPriorityMedium); err != nil {
+	if err := s.Scope().ReserveMemory(maxExchange, network.ReservationPriorityAlways); err != nil { // a full host must pass joiners on
 		return errRefused
 	}
 	defer s.Scope().ReleaseMemory(maxExchange)

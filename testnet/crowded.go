@@ -1,5 +1,5 @@
 // This file keeps Go's runtime from wasting the cores that many nodes share. With several processors, each message wakes further
-// threads, which then spin. And while a process waits for a core, its monitor thread wakes every 70 us.
+// threads, which then spin.
 
 package testnet
 
@@ -9,7 +9,7 @@ import (
 	"runtime"
 )
 
-// crowdedAbove is the number of nodes for each core above which the settings apply (guess). Measured: they save a quarter of the CPU time.
+// crowdedAbove is the number of nodes for each core above which each node uses one processor (guess).
 const crowdedAbove = 16
 
 // spawnNode starts node i of p.
@@ -24,5 +24,5 @@ func startInCrowd(cmd *exec.Cmd) error {
 	if os.Getenv("GOMAXPROCS") == "" {
 		cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
 	}
-	return startWithSlack(cmd)
+	return cmd.Start()
 }

@@ -107,6 +107,10 @@ func (a *app) run(ctx context.Context, load func() (node.Config, config.Layers, 
 		returnMemory(ctx)
 		return nil
 	})
+	g.Go(func() error {
+		relaxTimersWhileStarved(ctx)
+		return nil
+	})
 	return g.Wait()
 }
 

@@ -5,6 +5,8 @@
 package hostopts
 
 import (
+	"time"
+
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
@@ -21,6 +23,8 @@ type Config struct {
 	Failures *Failures
 	// DialsBrowserAddrs adds the transports of browsers, whose addresses are then dialled after the others.
 	DialsBrowserAddrs bool
+	// LocalDialTimeout limits the dial of one private or loopback address. If it is 0, libp2p's 5 s apply.
+	LocalDialTimeout time.Duration
 }
 
 // New returns the options for one host: its transports, security protocols, stream muxer, peerstore and order of dials. It also
@@ -37,10 +41,14 @@ func New(cfg Config) (libp2p.Option, error) {
 	if err != nil {
 		return nil, err
 	}
+	dials := []swarm.Option{swarm.WithDialRanker(cfg.rank)}
+	if cfg.LocalDialTimeout > 0 {
+		dials = append(dials, swarm.WithDialTimeoutLocal(cfg.LocalDialTimeout))
+	}
 	options := []libp2p.Option{
 		secured,
 		libp2p.Peerstore(known),
-		libp2p.SwarmOpts(swarm.WithDialRanker(cfg.rank)),
+		libp2p.SwarmOpts(dials...),
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
 	}

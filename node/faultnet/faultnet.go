@@ -7,7 +7,6 @@
 package faultnet
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"math/rand/v2"
@@ -38,7 +37,7 @@ type Net struct {
 
 	mu     sync.Mutex
 	rules  Rules
-	text   []byte // of rules
+	info   os.FileInfo // of the file from which they were read
 	readAt time.Time
 }
 
@@ -53,17 +52,18 @@ func Open(home string) *Net {
 
 func (n *Net) read() bool {
 	n.readAt = time.Now()
-	var rules Rules
-	text, err := os.ReadFile(n.file)
+	info, err := os.Stat(n.file)
 	switch {
 	case err != nil:
 		return false
-	case n.text != nil && bytes.Equal(text, n.text):
+	case n.info != nil && os.SameFile(info, n.info) && info.ModTime().Equal(n.info.ModTime()) && info.Size() == n.info.Size():
 		return true
-	case json.Unmarshal(text, &rules) != nil:
+	}
+	var rules Rules
+	if text, err := os.ReadFile(n.file); err != nil || json.Unmarshal(text, &rules) != nil {
 		return false
 	}
-	n.rules, n.text = rules, text
+	n.rules, n.info = rules, info
 	return true
 }
 

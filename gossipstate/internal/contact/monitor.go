@@ -13,10 +13,10 @@ import (
 
 const (
 	// restPerMember is the pause between two regular decisions, for each member. It keeps their share of the CPU constant.
-	restPerMember = time.Millisecond
+	restPerMember = 4 * time.Millisecond
 	// quietRestPerMember replaces it while nothing changes. Guess.
 	quietRestPerMember = 10 * time.Millisecond
-	// maxRest bounds the pause that Rest adds. Guess.
+	// maxRest bounds both pauses. Guess.
 	maxRest = 2 * time.Second
 	// maxSeenTopics bounds the names that Abandoned can return.
 	maxSeenTopics = 256
@@ -145,7 +145,7 @@ func (m *Monitor) Decided(v *View, results map[string]Result) {
 	}
 	m.Results, m.outdated = results, false
 	m.admitted, m.undecided, m.incomplete = v.Admitted, v.Undecided, v.Incomplete
-	m.next, m.restUntil = v.Now.Add(time.Duration(len(v.Members))*restPerMember), v.Now
+	m.next, m.restUntil = v.Now.Add(min(time.Duration(len(v.Members))*restPerMember, maxRest)), v.Now
 }
 
 // Rest lets the next regular decision wait for the neighbours' next beats, unless the members change. With the default beat

@@ -45,7 +45,7 @@ func (h *Holder) offerSteadyRate(now time.Time) {
 
 func (h *Holder) steadyRateFillsLink(tt *Topic, now time.Time) bool {
 	switch {
-	case !h.acceptsSteadyRate(tt), tt.Tree.LongestQueueing(now) <= policy.RoomyDelay:
+	case tt.Tree.LongestQueueing(now) <= policy.RoomyDelay, !h.acceptsSteadyRate(tt):
 		return false
 	case h.Meter.ShortOfCPU(now): // that explains late acknowledgements, and the parent of this node sees it too
 		return false

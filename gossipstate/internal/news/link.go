@@ -40,6 +40,7 @@ type change struct {
 type offer struct {
 	version wire.Version
 	asked   bool
+	askedAt time.Time
 }
 
 func newLink() *link {
@@ -67,7 +68,7 @@ func (l *link) noteOffer(have wire.PushVersion) bool {
 	case !known && len(l.offers)+len(l.asks) >= 2*wire.MaxFrameItems:
 		return false
 	case known && earlier.asked: // see Spreader.Changed
-		l.offers[have.Owner] = offer{version: max(earlier.version, have.Version), asked: true}
+		l.offers[have.Owner] = offer{version: max(earlier.version, have.Version), asked: true, askedAt: earlier.askedAt}
 		return false
 	}
 	l.offers[have.Owner] = offer{version: max(earlier.version, have.Version)}

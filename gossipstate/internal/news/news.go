@@ -31,7 +31,13 @@ const (
 	othersDelay  = 3 * time.Second        // of announcements to the peers that are not neighbours, and so have sources of their own
 	answerWait   = time.Second            // after which a request is sent to the other peers that have announced the change
 	lagFactor    = 4                      // both waits grow by this many times the node's scheduling lag
-	writeRetry   = 20 * time.Millisecond  // for a stream that takes no frame
+	// othersLagFactor replaces lagFactor for othersDelay. A starved bootstrap peer would otherwise be the first source of all its peers.
+	othersLagFactor = 128
+	writeRetry      = 20 * time.Millisecond // for a stream that takes no frame
+
+	// An answer takes up to usualAnswer without any starvation. A later one counts as at most maxAnswer.
+	usualAnswer = 400 * time.Millisecond
+	maxAnswer   = 2 * time.Second
 
 	// While flowChanges changes come within flowsFor, the copies of two nodes are expected to differ.
 	flowChanges = 8
@@ -68,6 +74,7 @@ type Spreader struct {
 	owners   map[wire.ShortID]wire.ID
 	links    map[wire.ID]*link
 	awaited  map[wire.ShortID]time.Time // the owners that were requested, and until when the answer may take
+	answers  time.Duration              // the mean time that recent answers have taken
 	messages messages
 	changed  [flowChanges]time.Time // the latest changes, newest first
 	next     time.Time              // when Frames has work; zero if it has none
@@ -116,13 +123,20 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 		schedule(peer, c.Urgency == Urgent, s.roundFor(s.link(peer), c.Urgency, now))
 	}
 	for _, peer := range others {
-		schedule(peer, false, now.Add(othersDelay))
+		schedule(peer, false, now.Add(othersDelay+othersLagFactor*s.Lag(now)))
 	}
 	if l := s.links[c.From]; l != nil && l.offers[owner].asked { // that was its answer, so it may be asked for a later version
+		s.answers += (min(now.Sub(l.offers[owner].askedAt), maxAnswer) - s.answers) / 8
 		l.offers[owner] = offer{version: l.offers[owner].version}
 	}
 	delete(s.awaited, owner)
 	s.request(owner, false, now)
+}
+
+// Lag returns how long work waits for a processor, on this node or its peers. A node that mostly sleeps is woken on time even on a
+// starved machine, but the answers of its peers are late.
+func (s *Spreader) Lag(now time.Time) time.Duration {
+	return max(s.node.Lag(now), (s.answers-usualAnswer)/2)
 }
 
 // roundFor returns when a neighbour should get its next frame, for a change of the given urgency.
@@ -131,7 +145,7 @@ func (s *Spreader) roundFor(l *link, u Urgency, now time.Time) time.Time {
 	if s.Flows(now) {
 		gap = busyRoundGap
 	}
-	gap = min(gap+lagFactor*s.node.Lag(now), maxRoundGap)
+	gap = min(gap+lagFactor*s.Lag(now), maxRoundGap)
 	switch u {
 	case Urgent:
 		return now
@@ -195,14 +209,14 @@ func (s *Spreader) request(owner wire.ShortID, hasTimedOut bool, now time.Time) 
 }
 
 func (s *Spreader) ask(l *link, owner wire.ShortID, now time.Time) {
-	l.offers[owner] = offer{version: l.offers[owner].version, asked: true}
+	l.offers[owner] = offer{version: l.offers[owner].version, asked: true, askedAt: now}
 	l.asks[owner] = struct{}{}
 	s.wake(l, now)
 	s.await(owner, now)
 }
 
 func (s *Spreader) await(owner wire.ShortID, now time.Time) {
-	s.awaited[owner] = now.Add(answerWait + 2*lagFactor*s.node.Lag(now))
+	s.awaited[owner] = now.Add(answerWait + 2*lagFactor*s.Lag(now))
 	s.next = earliest(s.next, s.awaited[owner])
 }
 
@@ -262,7 +276,7 @@ func (s *Spreader) Frames(now time.Time) (frames []tree.Frame) {
 
 // Flows reports whether many changes are on their way, so that the fingerprints of two nodes are expected to differ.
 func (s *Spreader) Flows(now time.Time) bool {
-	return now.Sub(s.changed[flowChanges-1]) < flowsFor+2*lagFactor*s.node.Lag(now)
+	return now.Sub(s.changed[flowChanges-1]) < flowsFor+2*lagFactor*s.Lag(now)
 }
 
 // Lost forgets a peer whose stream has ended.

@@ -117,7 +117,7 @@ func NewResourceManager(
 		}
 		m = &splitResources{m, forReaders, readers}
 	}
-	return &resources{m, c}, nil
+	return &resources{ResourceManager: m, refused: c}, nil
 }
 
 func share(connections, thirds int) int { return (connections*thirds + 2) / 3 }
@@ -162,23 +162,29 @@ func rates(connections int, private []*net.IPNet) rcmgr.Option {
 	return rcmgr.WithConnRateLimiters(limiter)
 }
 
-// resources counts the connections refused by the per-address limits, which libp2p's manager does not report.
+// resources counts the connections refused by the per-address limits, which libp2p's manager does not report. It also paces
+// inbound handshakes, because each listener calls it before it accepts the next connection.
 type resources struct {
 	network.ResourceManager
 	refused *Refusals
+	pacer   pacer
 }
 
 func (r *resources) OpenConnection(dir network.Direction, usefd bool, endpoint multiaddr.Multiaddr) (network.ConnManagementScope, error) {
 	if dir == network.DirInbound {
 		r.refused.Dialled.Store(true)
+		r.pacer.await(time.Sleep)
 	}
 	c, err := r.ResourceManager.OpenConnection(dir, usefd, endpoint)
-	if errors.Is(err, network.ErrResourceLimitExceeded) {
+	switch {
+	case errors.Is(err, network.ErrResourceLimitExceeded):
 		r.refused.note("this node has too many")
-	} else if err != nil {
+	case err != nil:
 		r.refused.Addresses.Add(1)
 		ip, _ := addrs.IP(endpoint)
 		r.refused.note(fmt.Sprintf("%s or its subnet has too many, or opens them too fast", ip))
+	case dir == network.DirInbound:
+		c = r.pacer.track(c)
 	}
 	return c, err
 }

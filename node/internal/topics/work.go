@@ -57,6 +57,8 @@ const (
 	workersMinDelay    = 100 * time.Millisecond
 	workersDelayFactor = 50
 	workersMaxDelay    = 5 * time.Second
+	// workersDelayPerMember keeps the cost of many joins from growing with the square of their number (guess).
+	workersDelayPerMember = 15 * time.Millisecond
 )
 
 // followMembers maintains the list of live workers and notifies the pools when it changes.
@@ -64,13 +66,18 @@ func (ts *Set) followMembers(ctx context.Context) error {
 	settled := time.After(workersMaxDelay) // catches changes made before the watch started
 	stopped := make(chan error, 1)
 	go func() { stopped <- feature.IgnoreShutdown(ts.watchMembers(ctx)) }()
-	for {
+	for known := 0; ; {
 		began := time.Now()
-		ts.refreshWorkers(ctx)
+		members := ts.refreshWorkers(ctx)
+		delay := max(workersMinDelay, workersDelayFactor*time.Since(began))
+		if hasGrown := members > known; hasGrown {
+			delay = max(delay, time.Duration(members)*workersDelayPerMember)
+		}
+		known = members
 		select {
 		case err := <-stopped:
 			return err
-		case <-time.After(min(max(workersMinDelay, workersDelayFactor*time.Since(began)), workersMaxDelay)):
+		case <-time.After(min(delay, workersMaxDelay)):
 		}
 		select {
 		case err := <-stopped:
@@ -97,10 +104,11 @@ func (ts *Set) MembersChanged() {
 	wait.Signal(ts.changed)
 }
 
-func (ts *Set) refreshWorkers(ctx context.Context) {
+// refreshWorkers rebuilds the lists of workers, and returns the number of members.
+func (ts *Set) refreshWorkers(ctx context.Context) int {
 	members, err := ts.Replica.Members(ctx)
 	if err != nil {
-		return
+		return 0
 	}
 	live, down := make(map[nonce.ID]bool, len(members)), make(map[nonce.ID]bool)
 	for _, m := range members {
@@ -120,6 +128,7 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 			s.Pool.WorkersChanged()
 		}
 	}
+	return len(members)
 }
 
 // alive reports whether a member is alive or suspected.
