@@ -269,7 +269,11 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		job.Cell = nonce.DefaultCell(job.Range.Len(), workers, problem.Rate()*float64(p.threads.Load()))
+		rate, sharing := problem.Rate()*float64(p.threads.Load()), workers
+		if !isExec {
+			sharing = workersWorthUsing(job.Range.Len(), workers, rate)
+		}
+		job.Cell = nonce.DefaultCell(job.Range.Len(), sharing, rate)
 	}
 	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil && job.Items == nil {
 		return err
@@ -280,6 +284,14 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	}
 	job.Submitted = job.Submitted.Truncate(time.Millisecond).UTC()
 	return job.Validate()
+}
+
+// workersWorthUsing returns among how many workers a search of that many nonces is divided. Each worker's reports go to all nodes,
+// which costs more than a short search does. So beyond a few workers, each must get a second of work (guesses).
+func workersWorthUsing(nonces uint64, workers int, rate float64) int {
+	const few = 5
+	seconds := float64(nonces) / rate
+	return int(min(float64(workers), max(few, seconds)))
 }
 
 // Cancel stops a running or failed job that this node submitted. The job keeps its results like any finished one, and Retry continues
