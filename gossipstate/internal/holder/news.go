@@ -72,7 +72,7 @@ func (h *Holder) spreadNews(d *wire.Digest, result *gossipstate.Result, a Arriva
 	if d.Owner == h.Self || isFirstSync || !h.env.Pushes() {
 		return
 	}
-	c := news.Change{Owner: d.Owner, After: result.Old.Version, From: a.From, Urgency: h.urgency(d, result, a)}
+	c := news.Change{Owner: d.Owner, After: result.Old.Version, From: a.From, FromProven: h.proven(a.From), Urgency: h.urgency(d, result, a)}
 	if c.After >= d.Version { // the owner has lost its state, which an announcement of its version cannot express
 		c.After, c.Urgency = 0, news.Urgent
 	}

@@ -35,10 +35,6 @@ const (
 	othersLagFactor = 128
 	writeRetry      = 20 * time.Millisecond // for a stream that takes no frame
 
-	// An answer takes up to usualAnswer without any starvation. A later one counts as at most maxAnswer.
-	usualAnswer = 400 * time.Millisecond
-	maxAnswer   = 2 * time.Second
-
 	// While flowChanges changes come within flowsFor, the copies of two nodes are expected to differ.
 	flowChanges = 8
 	flowsFor    = 2 * time.Second
@@ -74,7 +70,7 @@ type Spreader struct {
 	owners   map[wire.ShortID]wire.ID
 	links    map[wire.ID]*link
 	awaited  map[wire.ShortID]time.Time // the owners that were requested, and until when the answer may take
-	answers  time.Duration              // the mean time that recent answers have taken
+	answers  answerTimes
 	messages messages
 	changed  [flowChanges]time.Time // the latest changes, newest first
 	next     time.Time              // when Frames has work; zero if it has none
@@ -102,6 +98,8 @@ type Change struct {
 	After   wire.Version // the version before it, or 0 if a peer needs the whole copy
 	From    wire.ID      // the peer that has sent it; may be zero
 	Urgency Urgency
+	// FromProven is whether From is more than one of the identities that anyone can create. Only then does its delay count for Lag.
+	FromProven bool
 }
 
 // Changed schedules the announcing or sending of a change.
@@ -126,7 +124,9 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 		schedule(peer, false, now.Add(othersDelay+othersLagFactor*s.Lag(now)))
 	}
 	if l := s.links[c.From]; l != nil && l.offers[owner].asked { // that was its answer, so it may be asked for a later version
-		s.answers += (min(now.Sub(l.offers[owner].askedAt), maxAnswer) - s.answers) / 8
+		if c.FromProven {
+			s.answers.add(now.Sub(l.offers[owner].askedAt), now)
+		}
 		l.offers[owner] = offer{version: l.offers[owner].version}
 	}
 	delete(s.awaited, owner)
@@ -136,7 +136,7 @@ func (s *Spreader) Changed(c Change, now time.Time) {
 // Lag returns how long work waits for a processor, on this node or its peers. A node that mostly sleeps is woken on time even on a
 // starved machine, but the answers of its peers are late.
 func (s *Spreader) Lag(now time.Time) time.Duration {
-	return max(s.node.Lag(now), (s.answers-usualAnswer)/2)
+	return max(s.node.Lag(now), s.answers.lag(now))
 }
 
 // roundFor returns when a neighbour should get its next frame, for a change of the given urgency.

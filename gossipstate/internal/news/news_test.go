@@ -221,3 +221,18 @@ func TestAnnouncementsOfOnePeerAreBoundedAndExpire(t *testing.T) {
 	require.Empty(t, n.awaited)
 	require.Empty(t, n.links[idOf(1)].offers)
 }
+
+func TestLateAnswersOfProvenPeersCountAsLagForAWhile(t *testing.T) {
+	for proven, lags := range map[bool]bool{true: true, false: false} {
+		nw := newNetwork(2)
+		nw.connect(0, 1)
+		n, peer := nw.nodes[0], idOf(1)
+		for i := 2; i < 20; i++ {
+			n.Receive(peer, &wire.PushFrame{Haves: []wire.PushVersion{{Owner: idOf(i).Short(), Version: 1}}}, nw.now)
+			nw.now, n.held[idOf(i)] = nw.now.Add(900*time.Millisecond), 1
+			n.Changed(Change{Owner: idOf(i), From: peer, FromProven: proven}, nw.now)
+		}
+		require.Equal(t, lags, n.Lag(nw.now) > 0)
+		require.Zero(t, n.Lag(nw.now.Add(answersFor+time.Second)))
+	}
+}
