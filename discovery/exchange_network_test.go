@@ -330,11 +330,12 @@ func TestIdleStreamsOfOnePeerDoNotBlockOtherPeers(t *testing.T) {
 		}
 		open(c.host(1), 30)
 		require.Equal(t, uint64(30-serveBurst), n.found.Counters().ServeRefused)
-		for i := range 3 {
+		const others = maxServing/serveBurst - 1
+		for i := range others {
 			open(c.host(2+i), serveBurst)
 		}
 		require.Equal(t, uint64(30-serveBurst), n.found.Counters().ServeRefused, "the others have room")
-		open(c.host(5), 1)
+		open(c.host(2+others), 1)
 		require.Equal(t, uint64(30-serveBurst+1), n.found.Counters().ServeRefused, "now all is taken")
 		synctest.Sleep(exchangeTimeout)
 		require.Equal(t, uint64(maxServing), n.found.Counters().ServeFailed)

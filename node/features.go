@@ -21,7 +21,7 @@ import (
 func (n *Node) makeFeatures() {
 	n.monitor = members.Monitor{
 		Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, IsOpen: n.isOpen,
-		ForgetAfter: n.cfg.Membership.ForgetAfter, Dir: n.cfg.DataDir, Log: n.log, Diagnose: n.reportIfReady,
+		ForgetAfter: n.cfg.Membership.ForgetAfter, Dir: n.cfg.DataDir, Log: n.log, Diagnose: n.reportIfReady, OuterIP: n.outerIP,
 	}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{

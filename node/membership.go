@@ -34,6 +34,8 @@ type Member struct {
 	replica.Member
 	// Failing holds the error codes of the failing health checks that a running member has published, at most 8; see Explain.
 	Failing []string
+	// OuterIP is the IPv4 address of the NAT in front of the member, as it has published it, or the zero value. It is only for display.
+	OuterIP netip.Addr
 }
 
 // Members returns the members of replica.Replica.Members, followed by the absent ones. Errors: replica.ErrStopped and that of ctx.

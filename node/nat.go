@@ -5,6 +5,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -188,4 +189,12 @@ func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
 		}
 	}
 	return relays
+}
+
+// outerIP returns the address of the NAT in front of this node, or the zero value.
+func (n *Node) outerIP() netip.Addr {
+	if n.nat == nil {
+		return netip.Addr{}
+	}
+	return n.nat.OuterIP()
 }

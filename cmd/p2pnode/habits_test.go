@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/multiformats/go-multiaddr"
+	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -111,8 +111,8 @@ func TestMainAddressIsShownAsHostAndPort(t *testing.T) {
 
 func TestAddressTellsMachinesBehindNATsApart(t *testing.T) {
 	const inside, circuit = "/ip4/192.168.1.10/tcp/4747", "/ip4/11.0.0.9/tcp/1/p2p-circuit"
-	assert.Equal(t, "192.168.1.10:4747 (11.0.0.1)", memberAddress([]string{inside, circuit}, multiaddr.StringCast("/ip4/11.0.0.1/tcp/9")))
-	assert.Equal(t, "192.168.1.10:4747 (11.0.0.2)", memberAddress([]string{inside, "/ip4/11.0.0.2/tcp/9"}, nil))
-	assert.Equal(t, "192.168.1.10:4747", memberAddress([]string{inside, circuit}, multiaddr.StringCast(inside)))
-	assert.Equal(t, "11.0.0.2:9", memberAddress([]string{"/ip4/11.0.0.2/tcp/9"}, nil))
+	assert.Equal(t, "192.168.1.10:4747 (11.0.0.1)", memberAddress(api.Member{Addrs: []string{inside, circuit}, OuterIP: "11.0.0.1"}))
+	assert.Equal(t, "192.168.1.10:4747 (11.0.0.2)", memberAddress(api.Member{Addrs: []string{inside, "/ip4/11.0.0.2/tcp/9"}}))
+	assert.Equal(t, "192.168.1.10:4747", memberAddress(api.Member{Addrs: []string{inside, circuit}}))
+	assert.Equal(t, "11.0.0.2:9", memberAddress(api.Member{Addrs: []string{"/ip4/11.0.0.2/tcp/9"}}))
 }

@@ -107,7 +107,7 @@ the members that match before or after the change. If the node restarts, the wat
 					return err
 				}
 				defer a.warnIfNotAdmitted(ctx, node)
-				view := a.memberView(ctx, node, full)
+				view := memberView{full: full, now: time.Now()}
 				if order == "rtt" {
 					if view.rtts, err = roundTrips(ctx, node); err != nil {
 						return err
@@ -143,15 +143,6 @@ func (f memberFilter) list(ctx context.Context, node *api.Client) ([]api.Member,
 type listedMember struct {
 	api.Member
 	RTT *float64 `json:"rtt_seconds,omitempty"` // with --sort rtt, if the member has a coordinate
-}
-
-// memberView returns a view without round trips.
-func (a *app) memberView(ctx context.Context, node *api.Client, full bool) memberView {
-	v := memberView{full: full, now: time.Now()}
-	if !a.json && !a.quiet {
-		v.peers, _ = node.PeersWithoutPing(ctx) // the list is useful without them
-	}
-	return v
 }
 
 func (a *app) showMembers(members []api.Member, v memberView) error {
@@ -373,7 +364,7 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberF
 		if err != nil {
 			return err
 		}
-		if err := a.showMembers(members, a.memberView(ctx, node, full)); err != nil {
+		if err := a.showMembers(members, memberView{full: full, now: time.Now()}); err != nil {
 			return err
 		}
 	}

@@ -13,10 +13,9 @@ import (
 
 // memberView holds what a list of members shows besides the members.
 type memberView struct {
-	rtts  map[string]float64 // round trips in seconds by peer ID; if not nil, they are shown and decide the order
-	peers []api.Peer         // the node's connections, which show the addresses of NATs
-	full  bool               // show full peer IDs
-	now   time.Time
+	rtts map[string]float64 // round trips in seconds by peer ID; if not nil, they are shown and decide the order
+	full bool               // show full peer IDs
+	now  time.Time
 }
 
 type memberColumn struct {
@@ -27,7 +26,6 @@ type memberColumn struct {
 
 func (a *app) memberColumns(members []api.Member, v memberView) []memberColumn {
 	anyFails := slices.ContainsFunc(members, func(m api.Member) bool { return len(m.Failing) > 0 })
-	remote := directAddrs(v.peers)
 	all := []memberColumn{
 		{"NAME", true, func(m api.Member) string { return cell(m.Name, 20) }},
 		{"ID", true, func(m api.Member) string { return a.id(m.ID, v.full) }},
@@ -41,7 +39,7 @@ func (a *app) memberColumns(members []api.Member, v memberView) []memberColumn {
 		{"VERSION", true, func(m api.Member) string { return cell(m.Version, 16) }},
 		{"CLOCK", true, clock},
 		{"STATE", a.verbose, agreement},
-		{"ADDRESS", true, func(m api.Member) string { return memberAddress(m.Addrs, remote[m.ID]) }},
+		{"ADDRESS", true, memberAddress},
 		{"TAGS", true, func(m api.Member) string { return tags(m.Tags) }},
 	}
 	return slices.DeleteFunc(all, func(c memberColumn) bool { return !c.shown })

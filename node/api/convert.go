@@ -177,6 +177,9 @@ func memberOf(m node.Member, reach node.Reach, skew time.Duration) Member {
 		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{}, NameTaken: m.NameTaken,
 		ReadOnly: m.ReadOnly, Failing: m.Failing,
 	}
+	if m.OuterIP.IsValid() {
+		out.OuterIP = m.OuterIP.String()
+	}
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)
 	}

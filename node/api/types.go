@@ -263,6 +263,7 @@ type Member struct {
 	ReadOnly  bool `json:"read_only,omitempty"`
 
 	Failing []string `json:"failing,omitempty" doc:"the error codes of the failing health checks that a running member has published"`
+	OuterIP string   `json:"outer_ip,omitempty" doc:"the IPv4 address of the NAT in front of the member, as it has published it"`
 }
 
 // MemberStory is a member with its status history since this node started: the first change and the last 15, oldest first.

@@ -150,6 +150,8 @@ func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
 	require.NoError(t, err)
 	n := upBehind(t, lab.Symmetric, lab.Symmetric)
 	n.staysRelayed(lasts)
+	showsNAT := func() bool { return strings.Contains(n.cli("n2", "members"), "("+n.lab.Addr(2).String()+")") }
+	require.Eventually(t, showsNAT, soon, time.Second, "n2 has no connection from which it could learn the address of n3's NAT")
 }
 
 func TestRelayedNodesRetryConnectingDirectly(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ const Absent = "absent"
 type Member struct {
 	replica.Member
 	Failing []string
+	OuterIP netip.Addr
 }
 
 // List returns the replica's members, followed by the absent ones.
@@ -35,10 +37,14 @@ func (o *Monitor) List(ctx context.Context) ([]Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	outer, err := o.announcements(ctx, outerIPName, "")
+	if err != nil {
+		return nil, err
+	}
 	absent, err := o.Absent(ctx, members)
 	all := make([]Member, 0, len(members)+len(absent))
 	for _, m := range slices.Concat(members, absent) {
-		listed := Member{Member: m}
+		listed := Member{Member: m, OuterIP: decodeOuterIP(outer[m.ID])}
 		if feature.Running(m) {
 			listed.Failing = decodeFailing(m.Generation, announced[m.ID])
 		}

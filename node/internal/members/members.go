@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -28,10 +29,11 @@ type Monitor struct {
 	Dir          string // the data directory, or ""
 	Log          *slog.Logger
 	Diagnose     func(context.Context) (feature.Report, error) // runs the node's health checks
+	OuterIP      func() netip.Addr                             // returns the address of the NAT in front of the node, or the zero value
 
-	phis                    phiHistory
-	seen                    seenRecords
-	failingRate, absentRate *rate.Limiter // of the two announcements
+	phis                                 phiHistory
+	seen                                 seenRecords
+	failingRate, absentRate, outerIPRate *rate.Limiter // of the announcements
 }
 
 // Feature returns the feature.

@@ -30,7 +30,7 @@ func newAnnounceRate() *rate.Limiter {
 
 // keepReviewing runs until ctx ends.
 func (o *Monitor) keepReviewing(ctx context.Context) error {
-	o.failingRate, o.absentRate = newAnnounceRate(), newAnnounceRate()
+	o.failingRate, o.absentRate, o.outerIPRate = newAnnounceRate(), newAnnounceRate(), newAnnounceRate()
 	failing := debouncer{}
 	for pause := minReviewPause; wait.Sleep(ctx, pause); {
 		if o.Replica.IsReader() {
@@ -53,5 +53,6 @@ func (o *Monitor) review(ctx context.Context, members []replica.Member, failing 
 	if i < 0 || members[i].Status == "left" {
 		return nil
 	}
-	return errors.Join(o.announceFailing(ctx, members[i], failing), o.recordMissing(members), o.announceMissing(ctx, members))
+	return errors.Join(o.announceFailing(ctx, members[i], failing), o.announceOuterIP(ctx, members[i].ID),
+		o.recordMissing(members), o.announceMissing(ctx, members))
 }

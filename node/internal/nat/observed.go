@@ -96,3 +96,19 @@ func (s observations) mapping(tcp bool) string {
 	}
 	return kind
 }
+
+// OuterIP returns the IPv4 address of the NAT in front of this host, as a peer has last observed it. It is the zero value if the host
+// is publicly reachable, or no such address was observed.
+func (r *Manager) OuterIP() netip.Addr {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.status == network.ReachabilityPublic {
+		return netip.Addr{}
+	}
+	for _, addr := range r.observed.addrs() {
+		if ip, _ := addrs.IP(addr); ip.Is4() && !r.cfg.Interfaces.Own(addr, time.Now()) {
+			return ip
+		}
+	}
+	return netip.Addr{}
+}
