@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/charset"
@@ -20,9 +19,12 @@ type Catalog struct {
 	index    uint64
 	removed  uint64 // the index at which a service last lost its last instance
 	services map[string]*Service
-	owners   map[string]owner  // by node ID
-	nodes    func() *nodeIndex // builds the index at the first lookup, so that a join does not index all members again
-	shared   *Catalog          // the receiver of Copying; nil if the methods return this catalog's own memory
+	owners   map[string]owner // by node ID
+	nodes    []*Node          // sorted by ID
+	named    map[string]*Node // by name and by ID, in lower case
+	self     *Node
+	stale    time.Time
+	shared   *Catalog // the receiver of Copying; nil if the methods return this catalog's own memory
 }
 
 // Copying returns a catalog like c whose methods return copies. It returns nil for nil.
@@ -57,7 +59,7 @@ func FirstIndex(now time.Time) uint64 { return uint64(max(now.UnixMicro()/100, 1
 
 // NewCatalog returns an empty catalog with the given index.
 func NewCatalog(index uint64) *Catalog {
-	return &Catalog{index: index, removed: index, services: map[string]*Service{}, owners: map[string]owner{}, nodes: indexOf(nil)}
+	return &Catalog{index: index, removed: index, services: map[string]*Service{}, owners: map[string]owner{}}
 }
 
 // Index returns a number that rises with every change. The indexes of different nodes are unrelated.
@@ -84,18 +86,16 @@ func (c *Catalog) Services() (all []*Service) {
 }
 
 // Nodes returns all members, sorted by ID.
-func (c *Catalog) Nodes() []*Node { return c.export(c.nodes().sorted) }
+func (c *Catalog) Nodes() []*Node { return c.export(c.nodes) }
 
 // Node returns the member with the given ID or name, in any letter case, or nil. Of several with that name it prefers one that is up.
-func (c *Catalog) Node(nameOrID string) *Node {
-	return c.export(c.nodes().named[charset.Lower(nameOrID)])
-}
+func (c *Catalog) Node(nameOrID string) *Node { return c.export(c.named[charset.Lower(nameOrID)]) }
 
 // Self returns the node whose view this is, or nil if no update has named it.
-func (c *Catalog) Self() *Node { return c.export(c.nodes().self) }
+func (c *Catalog) Self() *Node { return c.export(c.self) }
 
 // StaleSince returns the earliest StaleSince of a stale node, or the zero time if there is none.
-func (c *Catalog) StaleSince() time.Time { return c.nodes().stale }
+func (c *Catalog) StaleSince() time.Time { return c.stale }
 
 // InstancesOn returns the instances of one node, in the order of its Update.
 func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.export(c.owners[nodeID].instances) }
@@ -133,7 +133,7 @@ func (c *Catalog) With(updates ...Update) *Catalog {
 		next.owners = maps.Collect(maps.All(next.owners)) // a clone keeps the capacity of nodes that have gone
 	}
 	if d.nodes {
-		next.nodes = indexOf(next.owners)
+		next.indexNodes()
 	}
 	next.services = maps.Clone(c.services)
 	for name, added := range d.added {
@@ -208,40 +208,26 @@ func (d *difference) applyPart(old owner, u Update, index uint64) owner {
 	return owner{old.node, all}
 }
 
-// nodeIndex holds the members of a catalog.
-type nodeIndex struct {
-	sorted []*Node          // by ID
-	named  map[string]*Node // by name and by ID, in lower case
-	self   *Node
-	stale  time.Time
-}
-
-// indexOf returns a function that indexes owners at its first call. The map must not change any more.
-func indexOf(owners map[string]owner) func() *nodeIndex {
-	return sync.OnceValue(func() *nodeIndex {
-		x := &nodeIndex{sorted: make([]*Node, 0, len(owners)), named: make(map[string]*Node, 2*len(owners))}
-		for _, id := range slices.Sorted(maps.Keys(owners)) {
-			x.add(owners[id].node)
+func (c *Catalog) indexNodes() {
+	c.nodes, c.named, c.self = make([]*Node, 0, len(c.owners)), make(map[string]*Node, 2*len(c.owners)), nil
+	c.stale = time.Time{}
+	for _, id := range slices.Sorted(maps.Keys(c.owners)) {
+		n := c.owners[id].node
+		if c.nodes = append(c.nodes, n); n.Self {
+			c.self = n
 		}
-		for _, n := range x.sorted { // last, so that no name can hide an ID
-			x.named[strings.ToLower(n.ID)] = n
+		if n.Stale() && (c.stale.IsZero() || n.StaleSince.Before(c.stale)) {
+			c.stale = n.StaleSince
 		}
-		return x
-	})
-}
-
-func (x *nodeIndex) add(n *Node) {
-	if x.sorted = append(x.sorted, n); n.Self {
-		x.self = n
+		if n.NameTaken {
+			continue
+		}
+		name := charset.Lower(n.Name)
+		if other := c.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {
+			c.named[name] = n
+		}
 	}
-	if n.Stale() && (x.stale.IsZero() || n.StaleSince.Before(x.stale)) {
-		x.stale = n.StaleSince
-	}
-	if n.NameTaken {
-		return
-	}
-	name := charset.Lower(n.Name)
-	if other := x.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {
-		x.named[name] = n
+	for _, n := range c.nodes { // last, so that no name can hide an ID
+		c.named[strings.ToLower(n.ID)] = n
 	}
 }

@@ -15,13 +15,20 @@ func (tp *topic) noteSource(member wire.ID, theirs State, began time.Time) {
 	switch {
 	case theirs == Current || theirs == Unknown:
 		tp.source, tp.hasSource = member, true
-		if began.After(tp.asOf) {
-			tp.asOf = began
-		}
+		tp.advance(began)
 	case member == tp.source:
 		tp.hasSource = false
 	case tp.source == wire.ID{} && theirs == CutOff:
 		tp.source = member
+	}
+}
+
+// Advance records that a follower has all that a current member held of a topic at the time began.
+func (t *Tracker) Advance(name string, began time.Time) { t.topic(name).advance(began) }
+
+func (tp *topic) advance(began time.Time) {
+	if began.After(tp.asOf) {
+		tp.asOf = began
 	}
 }
 

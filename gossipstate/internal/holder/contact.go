@@ -47,6 +47,7 @@ func (h *Holder) startContact(now time.Time) {
 
 // tickContact makes the regular decision, if it is due.
 func (h *Holder) tickContact(now time.Time) {
+	h.completeAwaited()
 	if h.Contact.Due(h.membership, h.Peers.Neighbours(nil), now) {
 		h.DecideContact(now)
 	}
@@ -149,9 +150,10 @@ func (s *Sync) NoteCaughtUp() {
 	}
 }
 
-// provenTime returns as of when a complete sync has made a topic complete. It is zero if another session has disturbed an update.
+// provenTime returns as of when a complete sync has made a topic complete. It is zero if another session has disturbed an update,
+// or if some changes are still on their way.
 func (s *Sync) provenTime(topic string) time.Time {
-	if slices.Contains(s.unjoined, topic) {
+	if slices.Contains(s.unjoined, topic) || s.deferProof(topic) {
 		return time.Time{}
 	}
 	return s.began

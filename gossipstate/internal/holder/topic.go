@@ -39,6 +39,7 @@ type Topic struct {
 	lost       *recovery.Inbox          // states of this node that peers have handed back
 	Merged     gossipstate.Version      // own version of the latest merge of such a state; 0 if there was none
 	own        ownHistory
+	awaited    *awaitedSync    // nil unless the latest sync of a follower or reader waits for messages
 	mismatches map[wire.ID]int // by owner: snapshots with a wrong root since its last update
 	formerWork formerWork
 	// unrenewed is why this node's state of an earlier generation could not be signed again. Until it is, nothing else may

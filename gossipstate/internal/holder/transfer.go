@@ -129,7 +129,8 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 		if want.Owner == h.Self && h.giveUp(h.topics[topic], h.env.Now()) != nil {
 			continue // the failed commit has been reported, and the peer will ask again
 		}
-		if once && s.hasSentAsMessages(h.topics[topic], want) {
+		isOnItsWay := once && s.hasSentAsMessages(h.topics[topic], want)
+		if isOnItsWay && h.IsMember(s.peer) {
 			continue
 		}
 		d, signed, held := state.Digest(want.Owner)
@@ -151,15 +152,14 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 		if want.Owner == h.Self {
 			s.transfer.holds = want.Version
 		}
-		build, size := state.SelectUpdates(want, maxBytes)
+		build, size := func() []wire.Update { return []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}} }, 0
+		if onlyAnnounces := upToDate || isOnItsWay; !onlyAnnounces {
+			build, size = state.SelectUpdates(want, maxBytes)
+		}
 		age := h.Age(want.Owner)
 		bytes += size
 		batch = append(batch, func() (updates []wire.SyncUpdate) {
-			parts := build()
-			if upToDate {
-				parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
-			}
-			for _, u := range parts {
+			for _, u := range build() {
 				updates = append(updates, wire.SyncUpdate{Topic: topic, Update: u, Age: age, Beat: beat})
 			}
 			return updates
@@ -177,6 +177,10 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 		return nil
 	}
 	s.transfer.partial = wire.ID{}
+	if s.announcesMessages(u) {
+		s.noteOnItsWay(u.Topic, u.Update.Digest.Item())
+		return nil
+	}
 	a := Arrival{From: s.peer, Cause: CauseSync, lists: s.Lists, Age: u.Age, beat: u.Beat}
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted
 	if h.cfg.ReadsOnly && h.discardDiverged(u.Topic, u.Update.Digest.Owner, err, now) {

@@ -125,7 +125,7 @@ func (r *reader) topicsChanged(c *changes, id peer.ID) {
 	}
 }
 
-// A new member makes the catalog copy its map of all members, so the next joins wait in proportion to their number. Guesses.
+// A new member makes the catalog index all members again, so the next joins wait in proportion to their number. Guesses.
 const restPerMember, maxRest = time.Millisecond, 500 * time.Millisecond
 
 func (r *reader) build(ctx context.Context) (err error) {

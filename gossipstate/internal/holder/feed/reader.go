@@ -31,7 +31,16 @@ func (r *Reader) Fetched(member wire.ID, topic string, theirs contact.State, ask
 	}
 	if theirs == contact.Current {
 		r.sources[member] = append(r.sources[member], topic, wire.Members)
-		r.asOf[topic], r.asOf[wire.Members] = asked, asked
+		r.Advance(topic, asked)
+	}
+}
+
+// Advance records that the node has all that a current member held of a topic at the time asked, which may be zero.
+func (r *Reader) Advance(topic string, asked time.Time) {
+	for _, name := range []string{topic, wire.Members} {
+		if asked.After(r.asOf[name]) {
+			r.asOf[name] = asked
+		}
 	}
 }
 
