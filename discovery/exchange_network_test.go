@@ -326,7 +326,7 @@ func TestIdleStreamsOfOnePeerDoNotBlockOtherPeers(t *testing.T) {
 				_, err = s.Write(nil) // negotiate the protocol, but send no request
 				require.NoError(t, err)
 			}
-			synctest.Sleep(time.Second)
+			synctest.Sleep(exchangeTimeout / 50) // all hosts must have had their turn before the first streams time out
 		}
 		open(c.host(1), 30)
 		require.Equal(t, uint64(30-serveBurst), n.found.Counters().ServeRefused)

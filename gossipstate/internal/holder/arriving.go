@@ -25,6 +25,8 @@ func (s *Sync) hasSentAsMessages(tt *Topic, want wire.Want) bool {
 		return false
 	case s.link == nil || s.link.SyncedAt(tt).IsZero(): // the first sync on a connection must be complete
 		return false
+	case want.Owner == s.peer: // it has lost or erased its own state, which no message brings back
+		return false
 	case h.env.Limited(s.peer): // pushes use only a part of the relay's bytes, and the rest is dropped
 		return false
 	case tt.Phase != TopicJoined, h.Me.Status == wire.Leaving: // this node relies on the sync before it goes
@@ -34,7 +36,9 @@ func (s *Sync) hasSentAsMessages(tt *Topic, want wire.Want) bool {
 	if want.Owner == h.Self {
 		held.Version = tt.Published // the rest follows with the next message
 	}
-	return tt.Tree.HasJustSent(held, want, s.peer, h.env.GetsRumors(s.peer, tt.Name), h.env.Now())
+	// A member without a push link may have joined the topic only after those messages.
+	follows := !h.IsMember(s.peer) && h.env.GetsRumors(s.peer, tt.Name)
+	return tt.Tree.HasJustSent(held, want, s.peer, follows, h.env.Now())
 }
 
 // awaitsMessages reports whether a reader leaves the copy of owner to its messages. The member cannot decide that, because a reader
